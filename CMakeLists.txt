@@ -22,7 +22,7 @@ option(TESSERA_TESTS "Build the programs in tests/, if GoogleTest is installed" 
 option(TESSERA_BENCH "Build the programs in bench/, if Google Benchmark is installed" ON)
 option(TESSERA_LTO "Link-time optimisation of release builds; without it an edit is linked in seconds" ON)
 
-include(server/processor/processor.cmake)
+include(server/base/processor/processor.cmake)
 
 # Every compiler has warnings of its own, and a new one must not stop a user's build. The tests run with GCC 12 on x86-64.
 set(tested_compiler OFF)

@@ -1,8 +1,8 @@
 # The shell that owns sockets, clocks and the event loop: one library per layer. A layer may use only those before it in this
 # list. With shared libraries (preset asan), the linker rejects an upward dependency.
 # Otherwise the layers that a plus sign joins are one library, which compiles faster.
-set(libraries base vectors store config rows values acl records net threads+clients+memory+tiering+execution+durability+replication
-              scripting cluster shards+process+status+metrics commands types search requests+proxy+frontend)
+set(libraries base vectors store config rows values acl records net threads+clients+memory+memory/tiering+execution+durability+replication
+              scripting cluster cluster/shards+process+status+metrics commands types search requests+proxy+frontend)
 if(BUILD_SHARED_LIBS)
   string(REPLACE + ";" libraries "${libraries}")
 endif()
@@ -14,6 +14,13 @@ foreach(library IN LISTS libraries)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${patterns})
   list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
   list(FILTER sources EXCLUDE REGEX "/server/search/engine/")  # search.cmake compiles these
+  foreach(inner IN ITEMS memory/tiering cluster/shards)  # these are layers above the folders that hold them
+    if(NOT inner IN_LIST layers)
+      list(FILTER sources EXCLUDE REGEX "/server/${inner}/")
+    endif()
+  endforeach()
+  list(REMOVE_DUPLICATES sources)
+  list(TRANSFORM layers REPLACE ".*/" "")
   list(POP_BACK layers top)
   add_library(server_${top} ${sources})
   target_link_libraries(server_${top} PUBLIC ${below})

@@ -34,7 +34,7 @@
 #include "server/records/log.h"
 #include "server/replication/replicas.h"
 #include "server/store/hash.h"
-#include "server/tiering/tiering.h"
+#include "server/memory/tiering/tiering.h"
 
 namespace tessera {
 namespace {

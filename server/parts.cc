@@ -5,8 +5,8 @@
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/execution/value_waits.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/threads/workers.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera {
 

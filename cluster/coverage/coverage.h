@@ -8,7 +8,7 @@
 //
 // No node answers for a slot during the hand-over of an atomic migration. Spares and replicas answer for no slot.
 //
-// This code only reads the core's public queries. server/shards/ sends the requests.
+// This code only reads the core's public queries. server/cluster/shards/ sends the requests.
 #pragma once
 
 #include <cstdint>

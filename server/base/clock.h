@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "server/processor/ticks.h"
+#include "server/base/processor/ticks.h"
 
 namespace tessera {
 

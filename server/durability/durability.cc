@@ -28,7 +28,7 @@
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/threads/disk_thread.h"
-#include "server/tiering/tiering.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/values/types.h"
 
 namespace tessera {

@@ -21,7 +21,7 @@
 #include "server/records/latency_monitor.h"
 #include "server/records/log.h"
 #include "server/store/keyspace.h"
-#include "server/tiering/tiering.h"
+#include "server/memory/tiering/tiering.h"
 
 namespace tessera {
 namespace {

@@ -9,11 +9,11 @@
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/memory/query_memory.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/rows/command_table.h"
 #include "server/store/compressed_values.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera {
 namespace {

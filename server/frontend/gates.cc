@@ -6,6 +6,7 @@
 
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/shards/shards.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
@@ -14,14 +15,13 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
 #include "server/execution/value_waits.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/replication/migrator.h"
 #include "server/replication/redirect.h"
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
 #include "server/scripting/scripts.h"
-#include "server/shards/shards.h"
 #include "server/store/packed.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera {
 namespace {

@@ -1,7 +1,7 @@
 // Metrics of tiering-dir. All are absent without that option.
 #include "server/clients/clients.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/metrics/metrics_rows.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera::metrics {
 namespace {

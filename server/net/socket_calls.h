@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <cstddef>
 
-#include "server/processor/system_call.h"
+#include "server/base/processor/system_call.h"
 
 namespace tessera {
 

@@ -19,10 +19,10 @@
 #include <typeinfo>
 #include <utility>
 
+#include "server/base/processor/signal_context.h"
 #include "server/base/thread.h"
 #include "server/base/version.h"
 #include "server/process/pid_file.h"
-#include "server/processor/signal_context.h"
 #include "server/records/last_command.h"
 #include "server/records/log.h"
 #include "server/records/stack_trace.h"

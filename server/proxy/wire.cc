@@ -9,10 +9,10 @@
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/clients/held_requests.h"
+#include "server/cluster/shards/wire.h"
 #include "server/execution/draws.h"
 #include "server/execution/route.h"
 #include "server/replication/copy/target_state.h"
-#include "server/shards/wire.h"
 #include "server/store/hash.h"
 
 namespace tessera::proxy {

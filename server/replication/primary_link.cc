@@ -31,7 +31,7 @@
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
 #include "server/threads/disk_thread.h"
-#include "server/tiering/tiering.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/values/types.h"
 
 namespace tessera {

@@ -18,10 +18,10 @@
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/slice_scheduler.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/records/log.h"
 #include "server/scripting/debug_console.h"
 #include "server/threads/workers.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera {
 namespace {

@@ -4,6 +4,7 @@
 #include <list>
 #include <memory>
 
+#include "server/cluster/shards/shards.h"
 #include "server/memory/query_memory.h"
 #include "server/search/aggregation/cursors.h"
 #include "server/search/cluster/definitions.h"
@@ -11,7 +12,6 @@
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
 #include "server/search/indexes/temporary_indexes.h"
-#include "server/shards/shards.h"
 #include "server/values/type_descriptor.h"
 
 namespace tessera {

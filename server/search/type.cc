@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/execution/services.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/memory/container_memory.h"
@@ -12,7 +13,6 @@
 #include "server/search/indexes/redis_indexes.h"
 #include "server/search/options.h"
 #include "server/search/state.h"
-#include "server/shards/shared_catalog.h"
 #include "server/threads/workers.h"
 #include "server/values/types.h"
 

@@ -4,8 +4,8 @@
 #include <bit>
 #include <cstring>
 
-#include "server/processor/bit_count.h"
-#include "server/processor/wide_words.h"
+#include "server/base/processor/bit_count.h"
+#include "server/base/processor/wide_words.h"
 
 namespace tessera::store {
 namespace {

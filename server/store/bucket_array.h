@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "server/processor/byte_match.h"
+#include "server/base/processor/byte_match.h"
 #include "server/store/context.h"
 
 namespace tessera::store {

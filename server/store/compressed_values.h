@@ -1,4 +1,4 @@
-// The values of one keyspace that are compressed, on disk, or both. memory/compression.h and tiering/tiering.h choose
+// The values of one keyspace that are compressed, on disk, or both. memory/compression.h and memory/tiering/ choose
 // them.
 //
 // The entry of such a value has the compressed bit, and holds this payload as it would hold a string:

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "server/processor/streaming_copy.h"
+#include "server/base/processor/streaming_copy.h"
 #include "server/store/check.h"
 #include "server/store/compressed_values.h"
 #include "server/store/entry_block.h"

@@ -1,4 +1,4 @@
-// The store's view of values on disk. server/tiering/ implements the disk, and decides which values go there.
+// The store's view of values on disk. server/memory/tiering/ implements the disk, and decides which values go there.
 //
 // The entry of such a value holds the IDs of its records (compressed_values.h). A record never changes, and exists
 // while anything holds it. So RENAME, COPY, SWAPDB and snapshots share records without reading them. Loop thread.

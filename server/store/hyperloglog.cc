@@ -1,5 +1,5 @@
 #include "server/store/hyperloglog.h"
-#include "server/processor/register_kernels.h"
+#include "server/base/processor/register_kernels.h"
 #include "server/store/murmur.h"
 
 #include <fmt/format.h>

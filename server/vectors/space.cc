@@ -2,7 +2,7 @@
 
 #include <cassert>
 
-#include "server/processor/vector_kernels.h"
+#include "server/base/processor/vector_kernels.h"
 
 namespace tessera::vectors {
 namespace {

@@ -8,12 +8,12 @@
 #include <vector>
 
 #include "persistence/processor/crc_folding.h"
+#include "server/base/processor/bit_count.h"
+#include "server/base/processor/byte_match.h"
+#include "server/base/processor/register_kernels.h"
+#include "server/base/processor/signal_context.h"
+#include "server/base/processor/ticks.h"
 #include "server/net/socket_calls.h"
-#include "server/processor/bit_count.h"
-#include "server/processor/byte_match.h"
-#include "server/processor/register_kernels.h"
-#include "server/processor/signal_context.h"
-#include "server/processor/ticks.h"
 
 namespace tessera::processor {
 namespace {

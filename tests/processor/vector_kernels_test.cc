@@ -1,4 +1,4 @@
-#include "server/processor/vector_kernels.h"
+#include "server/base/processor/vector_kernels.h"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <random>
 #include <string>
 
-#include "server/processor/streaming_copy.h"
+#include "server/base/processor/streaming_copy.h"
 #include "server/requests/request_reader.h"
 
 namespace tessera {

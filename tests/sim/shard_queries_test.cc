@@ -19,7 +19,8 @@ struct QueryCounts {
   int needed_imports = 0;  // step 1 alone would have missed a key
 };
 
-// One attempt of a query, as server/shards/query.cc runs it. Requests, replies and the work on a shard all take time.
+// One attempt of a query, as server/cluster/shards/query.cc runs it. Requests, replies and the work on a shard all take
+// time.
 class SimulatedQuery : public std::enable_shared_from_this<SimulatedQuery> {
  public:
   SimulatedQuery(World& world, Random& random, QueryCounts& counts, int asked)

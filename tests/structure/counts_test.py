@@ -26,7 +26,7 @@ COUNTS = {
         "protocol/error_kind.h",
     ),
     "holders of Services": (51, r"^ *(const )?Services[&*] services_?( = \w+)?;", "references to the components that the class needs"),
-    "direct calls of PeerClient": (15, r"peers_?\.(Call|CallAll|Connect)\(", "server/shards/shards.h"),
+    "direct calls of PeerClient": (15, r"peers_?\.(Call|CallAll|Connect)\(", "server/cluster/shards/shards.h"),
     "starts of a thread": (15, r"\bSpawn(Thread|Task)\((?!Work )", "the threads of server/threads/"),
 }
 

@@ -6,9 +6,9 @@
 #include "server/config/config.h"
 #include "server/execution/eviction.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera {
 namespace {

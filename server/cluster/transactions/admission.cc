@@ -12,10 +12,10 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/permissions.h"
 #include "server/execution/tracking.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/replication/migrator.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera::transactions {
 namespace {

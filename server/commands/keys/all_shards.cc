@@ -6,12 +6,12 @@
 
 #include "cluster/core.h"
 #include "protocol/glob.h"
+#include "server/cluster/shards/part.h"
+#include "server/cluster/shards/query.h"
 #include "server/commands/pattern_slot.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
 #include "server/memory/query_memory.h"
-#include "server/shards/part.h"
-#include "server/shards/query.h"
 #include "server/store/hash.h"
 
 namespace tessera::all_shards {

@@ -2,9 +2,9 @@
 
 #include <utility>
 
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/dictionaries.h"
-#include "server/shards/shared_catalog.h"
 
 namespace tessera::search {
 

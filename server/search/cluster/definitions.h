@@ -1,5 +1,5 @@
-// The two kinds of state that search shares between nodes (server/shards/shared_catalog.h): the definition of each
-// index, with its aliases and synonyms, and each word of a dictionary.
+// The two kinds of state that search shares between nodes (server/cluster/shards/shared_catalog.h): the definition of
+// each index, with its aliases and synonyms, and each word of a dictionary.
 #pragma once
 
 #include <cstdint>
@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "server/cluster/shards/shared_kind.h"
 #include "server/execution/context.h"
-#include "server/shards/shared_kind.h"
 
 namespace tessera::search {
 

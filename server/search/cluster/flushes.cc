@@ -5,11 +5,11 @@
 
 #include "cluster/core.h"
 #include "server/clients/blocking.h"
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/execution/server_state.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/search/cluster/definitions.h"
 #include "server/search/indexes/catalog.h"
-#include "server/shards/shared_catalog.h"
 
 namespace tessera::search {
 namespace {

@@ -3,14 +3,14 @@
 #include <utility>
 
 #include "cluster/core.h"
+#include "server/cluster/shards/part.h"
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/execution/execution_unit.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/cluster/synonyms.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/deletion.h"
 #include "server/search/state.h"
-#include "server/shards/part.h"
-#include "server/shards/shared_catalog.h"
 
 namespace tessera::search {
 namespace {

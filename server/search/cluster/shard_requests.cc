@@ -5,13 +5,13 @@
 
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
+#include "server/cluster/shards/query.h"
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/config/options.h"
 #include "server/execution/staged_reply.h"
 #include "server/search/cluster/shards.h"
 #include "server/search/engine/aggregate/stages.h"
 #include "server/search/state.h"
-#include "server/shards/query.h"
-#include "server/shards/shared_catalog.h"
 #include "server/store/background_free.h"
 
 namespace tessera::search {

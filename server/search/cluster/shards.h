@@ -1,5 +1,5 @@
-// The tasks that search runs on all shards, through server/shards/query.h. shard_requests.cc has the asking side, and
-// shard_commands.cc the answering side.
+// The tasks that search runs on all shards, through server/cluster/shards/query.h. shard_requests.cc has the asking
+// side, and shard_commands.cc the answering side.
 //
 //   FT._SHARD task index definition-hash ENVELOPE arguments...  ->  [CLAIM, total, timed out, key, encoded row, ...]
 //   FT._APPLY DELETE index definition-hash ENVELOPE ""          ->  [CLAIM, 0, 0]
@@ -7,7 +7,7 @@
 // A last element after the rows means that a pattern had too many words. Older nodes ignore it.
 // For FT.PROFILE, the arguments end with kProfileRequest, twice for LIMITED. The profile then follows the rows as a row
 // whose key is an integer. Older nodes take the request for an option without effect, and send no profile.
-// server/shards/wire.h describes ENVELOPE and CLAIM. Loop thread.
+// server/cluster/shards/wire.h describes ENVELOPE and CLAIM. Loop thread.
 #pragma once
 
 #include <functional>

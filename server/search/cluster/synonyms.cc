@@ -1,8 +1,8 @@
 #include "server/search/cluster/synonyms.h"
 
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/search/cluster/definitions.h"
 #include "server/search/indexes/catalog.h"
-#include "server/shards/shared_catalog.h"
 #include "server/types/handlers.h"
 
 namespace tessera::search {

@@ -1,5 +1,5 @@
 // FT.SYNUPDATE in a cluster, for an index with many synonyms. Only the new terms travel, as an amendment of the
-// definition (server/shards/shared_catalog.h). The other primaries receive:
+// definition (server/cluster/shards/shared_catalog.h). The other primaries receive:
 //
 //   FT._APPLY SYNONYMS version previous-version index group [SKIPINITIALSCAN] term...
 //

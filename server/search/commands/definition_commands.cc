@@ -1,6 +1,7 @@
 // The commands that create, change and drop indexes, aliases and synonyms.
 #include <algorithm>
 
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/commands/data.h"
 #include "server/execution/server_state.h"
 #include "server/search/cluster/definitions.h"
@@ -11,7 +12,6 @@
 #include "server/search/indexes/catalog.h"
 #include "server/search/indexes/deletion.h"
 #include "server/search/state.h"
-#include "server/shards/shared_catalog.h"
 #include "server/types/handlers.h"
 
 namespace tessera::search {

@@ -12,9 +12,9 @@
 #include "server/execution/services.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/search/indexes/document_update.h"
 #include "server/store/disk_value.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera::search {
 namespace {

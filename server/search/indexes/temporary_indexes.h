@@ -16,8 +16,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/cluster/shards/shards.h"
 #include "server/search/indexes/catalog.h"
-#include "server/shards/shards.h"
 
 namespace tessera::search {
 

@@ -8,10 +8,10 @@
 #include <string_view>
 
 #include "protocol/args.h"
+#include "server/cluster/shards/key_patterns.h"
 #include "server/execution/context.h"
 #include "server/search/engine/query_run.h"
 #include "server/search/queries/index_task.h"
-#include "server/shards/key_patterns.h"
 
 namespace tessera::search {
 

@@ -7,7 +7,7 @@
 
 #include "cluster/base/slot.h"
 #include "cluster/catalog/ledger.h"
-#include "server/shards/shared_catalog.h"
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/tools/feed/metrics.h"
 
 namespace tessera::tools {

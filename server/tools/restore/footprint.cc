@@ -5,9 +5,9 @@
 
 #include <algorithm>
 
+#include "server/memory/tiering/tiering.h"
 #include "server/status/units.h"
 #include "server/store/compressed_values.h"
-#include "server/tiering/tiering.h"
 
 namespace tessera::tools {
 namespace {

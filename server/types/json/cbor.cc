@@ -4,7 +4,7 @@
 #include <cmath>
 #include <cstdint>
 
-#include "server/processor/short_floats.h"
+#include "server/base/processor/short_floats.h"
 #include "server/types/json/limits.h"
 #include "server/types/json/text.h"
 

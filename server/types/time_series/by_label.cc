@@ -1,4 +1,4 @@
-// Runs a LabelQuery on this node or, in a cluster, on every shard (server/shards/query.h).
+// Runs a LabelQuery on this node or, in a cluster, on every shard (server/cluster/shards/query.h).
 //
 //   TS._SHARD PART ENVELOPE command arguments...  ->  [CLAIM, series...]
 //   TS._SHARD command arguments...                ->  [slot bitmap, series...]
@@ -10,12 +10,12 @@
 #include <utility>
 
 #include "server/clients/clients.h"
+#include "server/cluster/shards/query.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/server_state.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/execution/staged_reply.h"
 #include "server/replication/replication.h"
-#include "server/shards/query.h"
 #include "server/store/background_free.h"
 #include "server/types/long_read.h"
 #include "server/types/time_series/selection.h"

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "server/base/resumable.h"
-#include "server/shards/part.h"
+#include "server/cluster/shards/part.h"
 #include "server/types/time_series/label_query.h"
 
 namespace tessera::time_series {

@@ -1,4 +1,4 @@
-#include "server/tiering/record_log.h"
+#include "server/memory/tiering/record_log.h"
 
 #include <cstring>
 #include <utility>

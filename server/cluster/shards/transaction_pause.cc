@@ -1,4 +1,4 @@
-#include "server/shards/transaction_pause.h"
+#include "server/cluster/shards/transaction_pause.h"
 
 #include <algorithm>
 #include <utility>

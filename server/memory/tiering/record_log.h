@@ -16,8 +16,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server/memory/tiering/value_file.h"
 #include "server/store/disk_value.h"
-#include "server/tiering/value_file.h"
 
 namespace tessera::tiering {
 

@@ -1,4 +1,4 @@
-#include "server/shards/wire.h"
+#include "server/cluster/shards/wire.h"
 
 #include <algorithm>
 #include <cstring>

@@ -3,10 +3,10 @@
 
 #include "cluster/core.h"
 #include "server/clients/clients.h"
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
 #include "server/records/log.h"
-#include "server/shards/shared_catalog.h"
 
 namespace tessera::shards {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/shards/shards.h"
+#include "server/cluster/shards/shards.h"
 
 namespace tessera::shards {
 

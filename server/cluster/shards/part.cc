@@ -1,4 +1,4 @@
-#include "server/shards/part.h"
+#include "server/cluster/shards/part.h"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@
 #include "cluster/core.h"
 #include "protocol/args.h"
 #include "protocol/glob.h"
-#include "server/shards/shards.h"
+#include "server/cluster/shards/shards.h"
 
 namespace tessera::shards {
 

@@ -1,4 +1,4 @@
-#include "server/shards/shared_catalog.h"
+#include "server/cluster/shards/shared_catalog.h"
 
 #include <algorithm>
 #include <cassert>

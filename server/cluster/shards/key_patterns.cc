@@ -1,4 +1,4 @@
-#include "server/shards/key_patterns.h"
+#include "server/cluster/shards/key_patterns.h"
 
 #include "protocol/ascii.h"
 #include "server/acl/request.h"

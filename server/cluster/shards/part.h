@@ -11,7 +11,7 @@
 #include "cluster/coverage/coverage.h"
 #include "protocol/error.h"
 #include "protocol/reply_writer.h"
-#include "server/shards/wire.h"
+#include "server/cluster/shards/wire.h"
 
 namespace tessera::shards {
 

@@ -2,8 +2,8 @@
 #include <utility>
 
 #include "server/clients/blocking.h"
+#include "server/cluster/shards/shared_catalog.h"
 #include "server/execution/execution_unit.h"
-#include "server/shards/shared_catalog.h"
 
 namespace tessera::shards {
 

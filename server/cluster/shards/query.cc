@@ -1,4 +1,4 @@
-#include "server/shards/query.h"
+#include "server/cluster/shards/query.h"
 
 #include <algorithm>
 #include <optional>
@@ -7,13 +7,13 @@
 #include "cluster/core.h"
 #include "server/base/clock.h"
 #include "server/clients/blocking.h"
+#include "server/cluster/shards/key_patterns.h"
+#include "server/cluster/shards/next_iteration.h"
+#include "server/cluster/shards/part.h"
+#include "server/cluster/shards/transaction_pause.h"
+#include "server/cluster/shards/wire.h"
 #include "server/config/config.h"
 #include "server/execution/slice_scheduler.h"
-#include "server/shards/key_patterns.h"
-#include "server/shards/next_iteration.h"
-#include "server/shards/part.h"
-#include "server/shards/transaction_pause.h"
-#include "server/shards/wire.h"
 
 namespace tessera::shards {
 namespace {

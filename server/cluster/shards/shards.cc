@@ -1,4 +1,4 @@
-#include "server/shards/shards.h"
+#include "server/cluster/shards/shards.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/tiering/residents.h"
+#include "server/memory/tiering/residents.h"
 
 #include <algorithm>
 #include <bit>

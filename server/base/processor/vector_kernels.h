@@ -12,7 +12,7 @@
 #include <type_traits>
 #include <vector>
 
-#include "server/processor/short_floats.h"
+#include "server/base/processor/short_floats.h"
 
 #if defined(__x86_64__)
 #include <immintrin.h>

@@ -1,4 +1,4 @@
-#include "server/tiering/value_file.h"
+#include "server/memory/tiering/value_file.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>

@@ -1,4 +1,4 @@
-#include "server/tiering/segment_writer.h"
+#include "server/memory/tiering/segment_writer.h"
 
 #include <algorithm>
 #include <cerrno>

@@ -11,8 +11,8 @@
 #include <optional>
 #include <vector>
 
+#include "server/memory/tiering/record_log.h"
 #include "server/store/usage_clock.h"
-#include "server/tiering/record_log.h"
 
 namespace tessera::tiering {
 

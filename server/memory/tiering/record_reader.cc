@@ -1,4 +1,4 @@
-#include "server/tiering/record_reader.h"
+#include "server/memory/tiering/record_reader.h"
 
 #include <malloc.h>
 

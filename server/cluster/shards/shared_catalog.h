@@ -24,9 +24,9 @@
 #include <vector>
 
 #include "cluster/catalog/repair.h"
+#include "server/cluster/shards/shards.h"
+#include "server/cluster/shards/shared_kind.h"
 #include "server/execution/context.h"
-#include "server/shards/shards.h"
-#include "server/shards/shared_kind.h"
 #include "server/store/section.h"
 
 namespace tessera::shards {

@@ -16,7 +16,7 @@
 #include "protocol/error.h"
 #include "protocol/resp_reply.h"
 #include "server/base/byte_budget.h"
-#include "server/shards/local_call.h"
+#include "server/cluster/shards/local_call.h"
 
 namespace tessera {
 class ClusterShell;

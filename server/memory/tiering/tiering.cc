@@ -1,4 +1,4 @@
-#include "server/tiering/tiering.h"
+#include "server/memory/tiering/tiering.h"
 
 #include <fmt/format.h>
 
@@ -10,13 +10,13 @@
 #include "server/base/random.h"
 #include "server/base/slice.h"
 #include "server/config/config.h"
+#include "server/memory/tiering/record_reader.h"
+#include "server/memory/tiering/residents.h"
+#include "server/memory/tiering/segment_writer.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/store/compressed_values.h"
 #include "server/store/hash.h"
-#include "server/tiering/record_reader.h"
-#include "server/tiering/residents.h"
-#include "server/tiering/segment_writer.h"
 
 namespace tessera::tiering {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/shards/local_call.h"
+#include "server/cluster/shards/local_call.h"
 
 #include <fmt/format.h>
 #include <sys/uio.h>
@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "server/clients/blocking.h"
+#include "server/cluster/shards/next_iteration.h"
 #include "server/execution/dispatcher.h"
-#include "server/shards/next_iteration.h"
 #include "server/store/keyspace.h"
 
 namespace tessera::shards {

@@ -10,9 +10,9 @@
 #include <set>
 #include <vector>
 
+#include "server/memory/tiering/io_lane.h"
+#include "server/memory/tiering/record_log.h"
 #include "server/store/disk_value.h"
-#include "server/tiering/io_lane.h"
-#include "server/tiering/record_log.h"
 
 namespace tessera::tiering {
 

@@ -16,8 +16,8 @@
 #include <memory>
 #include <span>
 
+#include "server/cluster/shards/shards.h"
 #include "server/execution/context.h"
-#include "server/shards/shards.h"
 
 namespace tessera::shards {
 

@@ -9,9 +9,9 @@
 #include <optional>
 #include <set>
 
-#include "server/tiering/io_lane.h"
-#include "server/tiering/record_log.h"
-#include "server/tiering/value_file.h"
+#include "server/memory/tiering/io_lane.h"
+#include "server/memory/tiering/record_log.h"
+#include "server/memory/tiering/value_file.h"
 
 namespace tessera::tiering {
 
