@@ -8,6 +8,7 @@
 
 #include "server/base/thread.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/failover_group.h"
 #include "server/config/options.h"
 #include "server/config/special_options.h"
 #include "server/node_shell.h"

@@ -2,6 +2,8 @@
 
 #include "server/all_types.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/failover_group.h"
+#include "server/cluster/migration/slot_exports.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/execution/value_waits.h"

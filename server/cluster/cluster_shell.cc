@@ -6,13 +6,27 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/saving/held_effects.h"
 #include "cluster/start.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
+#include "server/cluster/bus/bus.h"
+#include "server/cluster/effect_queue.h"
+#include "server/cluster/failover_group.h"
+#include "server/cluster/files/cluster_files.h"
+#include "server/cluster/files/save_waits.h"
+#include "server/cluster/migration/setslot_waits.h"
+#include "server/cluster/migration/slot_exports.h"
+#include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/migration/slot_marks.h"
+#include "server/cluster/routing/redirection.h"
+#include "server/cluster/routing/router.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
+#include "server/cluster/sync_replication.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
+#include "server/durability/disk_watch.h"
 #include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
@@ -47,42 +61,63 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
                            ReplicationStream& stream)
     : loop_(loop),
       services_(services),
-      files_(loop, files, services.config.cluster_config_file, [this] { OnSaved(); }),
-      bus_(
+      files_(std::make_unique<ClusterFiles>(loop, files, services.config.cluster_config_file, [this] { OnSaved(); })),
+      bus_(std::make_unique<ClusterBus>(
           loop.urgent(), services.config, services.tls, [this](const cluster::Event& event) { OnBusEvent(event); },
-          [this](cluster::LinkId link) { return core_->NodeOfLink(link) != nullptr; }),
-      discovery_(loop, services.config, [this](const cluster::Event& event) { Tell(event); }),
-      effects_(
-          loop, [this] { return IsInsideCommand(); }, [this](const cluster::Effect& effect) { CarryOutOne(effect); }),
+          [this](cluster::LinkId link) { return core_->NodeOfLink(link) != nullptr; })),
+      discovery_(
+          std::make_unique<Discovery>(loop, services.config, [this](const cluster::Event& event) { Tell(event); })),
+      effects_(std::make_unique<EffectQueue>(
+          loop, [this] { return IsInsideCommand(); }, [this](const cluster::Effect& effect) { CarryOutOne(effect); })),
       lease_(services.barrier),
-      exports_(loop, services, stream, migrations_),
-      imports_(loop, services, migrations_),
-      marks_(services, stream),
-      setslot_waits_(services, stream),
-      group_(loop, services, *this),
-      sync_(loop, services, stream),
-      router_(services, sync_.stale_copies()),
+      migrations_(std::make_unique<SlotMigrationLog>()),
+      exports_(std::make_unique<SlotExports>(loop, services, stream, *migrations_)),
+      imports_(std::make_unique<SlotImports>(loop, services, *migrations_)),
+      marks_(std::make_unique<SlotMarks>(services, stream)),
+      setslot_waits_(std::make_unique<SetSlotWaits>(services, stream)),
+      group_(std::make_unique<FailoverGroup>(loop, services, *this)),
+      sync_(std::make_unique<SyncReplication>(loop, services, stream)),
+      router_(std::make_unique<Router>(services, sync_->stale_copies())),
+      databases_(std::make_unique<ClusterDatabases>(services)),
       shape_(std::make_unique<ShapeShell>(loop, files, services)),
       settings_(std::make_unique<SettingsShell>(loop, files, services, *this)),
       transactions_(std::make_unique<transactions::TransactionShell>(loop, services)) {
   stream.OnNewBeginning([this] {
     if (!has_slots()) return;
-    imports_.PropagateAgain();
-    marks_.SendAll();
+    imports_->PropagateAgain();
+    marks_->SendAll();
   });
 }
 
 ClusterShell::~ClusterShell() = default;
+
+Route ClusterShell::RouteOf(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+  if (!NeedsRouting(session, row)) return {};
+  CheckLeaseIfDue();
+  return router_->RouteOf(session, row, argv);
+}
+
+std::string_view ClusterShell::SyncWriteRefusal() const { return sync_->WriteRefusal(*core_); }
+
+bool ClusterShell::holds_requests_for_save() const { return save_waits_ && save_waits_->is_holding(); }
+
+const cluster::Unsaved& ClusterShell::unsaved() const { return held_->unsaved(); }
+
+bool ClusterShell::awaits_demotion() const { return held_->holds_change_of_data() && cluster::IsReplica(core_->me()); }
+
+bool ClusterShell::cannot_save() const { return !files_->saver().failure().ok(); }
+
+void ClusterShell::Finish() { files_->Finish(); }
 
 void ClusterShell::DatasetLoaded() {
   if (has_slots()) transactions_->Start();
   const auto report_keys = [this] {
     // The replicas may lack the end of what was loaded, so none of it counts as committed yet.
     if (services_.commits.on()) services_.commits.ChangeAll();
-    if (has_slots()) marks_.Start();
+    if (has_slots()) marks_->Start();
     Tell(cluster::SlotsWithKeys{.slots = SlotsWithKeys(), .offset = services_.durability.loaded_offset()});
   };
-  cluster::FinishStart(*core_, {.drop_imports = [this] { imports_.DropLeftovers(); },
+  cluster::FinishStart(*core_, {.drop_imports = [this] { imports_->DropLeftovers(); },
                                 .report_replication = [this] { TellReplicationStatus(); },
                                 .report_keys = report_keys,
                                 .tick = [this] { Tick(); }});
@@ -96,7 +131,7 @@ void ClusterShell::DatasetLoaded() {
 
 bool ClusterShell::IsSpare() const {
   const cluster::NodeView& me = core_->me();
-  return has_slots() && me.slot_count == 0 && me.is(cluster::kPrimary) && !imports_.under_way() &&
+  return has_slots() && me.slot_count == 0 && me.is(cluster::kPrimary) && !imports_->under_way() &&
          core_->in_sync().arriving.none() && core_->Marks().empty();
 }
 
@@ -105,7 +140,7 @@ void ClusterShell::OptionsChanged() {
     core.SetOptions(now_ms, CoreOptions(), effects);
     return 0;
   });
-  bus_.ReplacePlainLinks();
+  bus_->ReplacePlainLinks();
   // The primary has another port for links of the other kind.
   if (const auto primary = core_->nodes().find(followed_); primary != core_->nodes().end() && !followed_.empty())
     Follow(followed_, primary->second.endpoint);
@@ -113,25 +148,25 @@ void ClusterShell::OptionsChanged() {
 
 void ClusterShell::Tick() {
   TellReplicationStatus();
-  if (core_->in_sync().on) Tell(sync_.Confirmations());
+  if (core_->in_sync().on) Tell(sync_->Confirmations());
   const Now& now = loop_.now();
   Tell(cluster::Tick{.wall_ahead_ms = now.unix_ms - now.mono_ms()});
   // An election begins at its moment.
   if (const int64_t wait_ms = core_->NextTick() - loop_.now().mono_ms(); wait_ms < kTickMs)
     early_tick_ = loop_.urgent().After(std::max<int64_t>(wait_ms, 1), [this] { Tick(); });
   if (has_slots() && std::exchange(routing_changed_, false)) RedirectBlockedClients();
-  files_.saver().Cron();
+  files_->saver().Cron();
   CarryOutReleased(held_->OnTick(loop_.now().mono_ms()));
-  if (!has_slots()) return group_.NotifyIfChanged();
-  exports_.Cron();
-  imports_.Cron();
-  marks_.Cron();
-  sync_.stale_copies().Cron();
+  if (!has_slots()) return group_->NotifyIfChanged();
+  exports_->Cron();
+  imports_->Cron();
+  marks_->Cron();
+  sync_->stale_copies().Cron();
 }
 
 void ClusterShell::RedirectBlockedClients() {
   services_.blocked_keys.EndWhere([this](const Session& session, const CommandRow& row, std::string_view key) {
-    return ReplyFor(*core_, router_.RouteOfWaiting(session, row, key), session).text();
+    return ReplyFor(*core_, router_->RouteOfWaiting(session, row, key), session).text();
   });
 }
 
@@ -149,8 +184,8 @@ void ClusterShell::EndOfTurn() {
     for (const uint64_t id : std::exchange(meeting_, {}))
       if (Session* session = services_.clients.Find(id)) services_.blocking.Wake(*session, WakeReason::kReady);
   if (core_->ManualFailoverInProgress() && services_.replication.offset() != told_offset_) TellReplicationStatus();
-  setslot_waits_.EndIteration();
-  sync_.EndIteration(*core_);
+  setslot_waits_->EndIteration();
+  sync_->EndIteration(*core_);
 }
 
 void ClusterShell::OnBusEvent(const cluster::Event& event) {
@@ -161,7 +196,7 @@ void ClusterShell::OnBusEvent(const cluster::Event& event) {
 void ClusterShell::TellReplicationStatus() {
   // The core would take this offset for the final one, although the running command has not propagated its writes.
   // Only a script that is reported as busy is not waited for, because it may never end.
-  if (effects_.delays_pause() && core_->ManualFailoverInProgress() && !services_.scripts.running().busy()) return;
+  if (effects_->delays_pause() && core_->ManualFailoverInProgress() && !services_.scripts.running().busy()) return;
   const Replication& replication = services_.replication;
   using cluster::Dataset;
   PrimaryLink* link = services_.replication.primary();
@@ -224,13 +259,13 @@ const SaveTicket& ClusterShell::RequestSave() {
 DiskState ClusterShell::disk_state() const {
   DiskState state = services_.durability.disk_state();
   state.has_error |= cannot_save();
-  state.background_wait_ms = std::max(state.background_wait_ms, files_.saver().wait_ms());
+  state.background_wait_ms = std::max(state.background_wait_ms, files_->saver().wait_ms());
   return state;
 }
 
 void ClusterShell::DirectoryReplaced() {
   RequestSave();
-  files_.SaveSecret();
+  files_->SaveSecret();
   settings_->DirectoryReplaced();
   if (has_slots()) shape_->DirectoryReplaced();
 }
@@ -241,14 +276,14 @@ bool ClusterShell::IsInternalSecret(std::string_view text) const {
   });
 }
 
-size_t ClusterShell::bus_links() const { return bus_.links(); }
+size_t ClusterShell::bus_links() const { return bus_->links(); }
 
 size_t ClusterShell::bus_buffer_bytes() const {
   size_t bytes = 0;
-  for (const auto& link : bus_.figures()) bytes += link.pending + link.received;
+  for (const auto& link : bus_->figures()) bytes += link.pending + link.received;
   return bytes;
 }
 
-size_t ClusterShell::send_buffer_bytes(cluster::LinkId link) const { return bus_.pending(link); }
+size_t ClusterShell::send_buffer_bytes(cluster::LinkId link) const { return bus_->pending(link); }
 
 }  // namespace tessera

@@ -5,42 +5,50 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "cluster/core.h"
-#include "cluster/saving/held_effects.h"
-#include "persistence/files/file_system.h"
 #include "protocol/error.h"
-#include "server/clients/session.h"
-#include "server/cluster/bus/bus.h"
-#include "server/cluster/bus/discovery.h"
-#include "server/cluster/databases.h"
-#include "server/cluster/effect_queue.h"
-#include "server/cluster/failover_group.h"
-#include "server/cluster/files/cluster_files.h"
-#include "server/cluster/files/save_waits.h"
-#include "server/cluster/migration/setslot_waits.h"
-#include "server/cluster/migration/slot_exports.h"
-#include "server/cluster/migration/slot_imports.h"
-#include "server/cluster/migration/slot_marks.h"
-#include "server/cluster/migration/slot_migration.h"
-#include "server/cluster/peer_request.h"
-#include "server/cluster/routing/redirection.h"
-#include "server/cluster/routing/router.h"
-#include "server/cluster/sync_replication.h"
+#include "server/cluster/files/save_ticket.h"
 #include "server/cluster/write_lease.h"
-#include "server/durability/disk_watch.h"
+#include "server/execution/route.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {
 
+// Most users need only one of the parts, and include its header themselves.
+class ClusterBus;
+class ClusterDatabases;
+class ClusterFiles;
+class Discovery;
+class EffectQueue;
+class FailoverGroup;
+class PeerCall;
+class ReplicationStream;
+class Router;
+class SaveWaits;
+class Session;
+class SetSlotWaits;
 class SettingsShell;
 class ShapeShell;
+class SlotExports;
+class SlotImports;
+class SlotMarks;
+class SlotMigrationLog;
+class SyncReplication;
+struct CommandRow;
+struct DiskState;
+namespace cluster {
+class HeldEffects;
+struct Unsaved;
+}  // namespace cluster
+namespace persistence {
+class FileSystem;
+}
 namespace transactions {
 class TransactionShell;
 }
@@ -63,7 +71,7 @@ class ClusterShell {
   // A primary that has no slots and imports none. It holds no keys, so it needs no replicas to accept a write.
   bool IsSpare() const;
   // With synchronous replication: empty, or why a write is refused.
-  std::string_view SyncWriteRefusal() const { return sync_.WriteRefusal(*core_); }
+  std::string_view SyncWriteRefusal() const;
 
   // A primary that leaves: asks its replicas to take over, for at most `limit_ms`; `ended` is called once, with whether
   // one did. Empty = under way, otherwise why not.
@@ -77,11 +85,7 @@ class ClusterShell {
   // CONFIG SET of a cluster-* option or of what is announced.
   void OptionsChanged();
 
-  Route RouteOf(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
-    if (!NeedsRouting(session, row)) return {};
-    CheckLeaseIfDue();
-    return router_.RouteOf(session, row, argv);
-  }
+  Route RouteOf(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
   // Grows whenever the owner of a slot may have changed.
   uint64_t routing_version() const { return routing_version_; }
   // By which a node of Redis 8 shows that it is one.
@@ -92,8 +96,8 @@ class ClusterShell {
     if (lease_.IsDue(loop_.now().mono_ms())) CheckLease();
   }
 
-  FailoverGroup& group() { return group_; }  // only meaningful if Config::in_group()
-  ClusterDatabases& databases() { return databases_; }
+  FailoverGroup& group() { return *group_; }  // only meaningful if Config::in_group()
+  ClusterDatabases& databases() { return *databases_; }
   ShapeShell& shape() { return *shape_; }
   SettingsShell& settings() { return *settings_; }
   transactions::TransactionShell& transactions() { return *transactions_; }
@@ -102,13 +106,13 @@ class ClusterShell {
   void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
   const cluster::Core& core() const { return *core_; }
   // Atomic slot migrations, from here and to here.
-  SlotExports& exports() { return exports_; }
-  SlotImports& imports() { return imports_; }
-  const SlotMigrationLog& migrations() const { return migrations_; }
+  SlotExports& exports() { return *exports_; }
+  SlotImports& imports() { return *imports_; }
+  const SlotMigrationLog& migrations() const { return *migrations_; }
   void EndMigrations(std::string_view why);
-  SlotMarks& marks() { return marks_; }
-  SetSlotWaits& setslot_waits() { return setslot_waits_; }
-  SyncReplication& sync() { return sync_; }
+  SlotMarks& marks() { return *marks_; }
+  SetSlotWaits& setslot_waits() { return *setslot_waits_; }
+  SyncReplication& sync() { return *sync_; }
   // Without the slots whose keys are hidden (slot_imports.h).
   cluster::SlotSet SlotsWithKeys() const;
   // The core gets this with every tick and message. Call it before a command that must not act on an older state.
@@ -128,17 +132,17 @@ class ClusterShell {
   void RunDeferred(Command command) {
     cluster::Effects effects;
     command(*core_, loop_.now().mono_ms(), effects);
-    effects_.Post(WithoutHeld(std::move(effects)));
+    CarryOutLater(std::move(effects));
   }
   // Of the last Run or RequestSave.
   const SaveTicket& last_change() const { return last_change_; }
   // Saves the present state durably.
   const SaveTicket& RequestSave();
   SaveWaits& save_waits() { return *save_waits_; }
-  bool holds_requests_for_save() const { return save_waits_ && save_waits_->is_holding(); }
-  const cluster::Unsaved& unsaved() const { return held_->unsaved(); }
-  bool awaits_demotion() const { return held_->holds_change_of_data() && cluster::IsReplica(core_->me()); }
-  bool cannot_save() const { return !files_.saver().failure().ok(); }
+  bool holds_requests_for_save() const;
+  const cluster::Unsaved& unsaved() const;
+  bool awaits_demotion() const;
+  bool cannot_save() const;
   DiskState disk_state() const;  // with nodes.conf
   // To all nodes, or to those of this shard.
   void BroadcastPublish(bool sharded, std::string_view channel, std::string_view message);
@@ -147,9 +151,9 @@ class ClusterShell {
   // The files of the cluster are gone with their directory.
   void DirectoryReplaced();
   // Before the process ends: what was still to be written is.
-  void Finish() { files_.Finish(); }
+  void Finish();
   // For the DEBUG command.
-  ClusterBus& links() { return bus_; }
+  ClusterBus& links() { return *bus_; }
   size_t send_buffer_bytes(cluster::LinkId link) const;
   size_t bus_links() const;         // open or being opened, either way
   size_t bus_buffer_bytes() const;  // received in part, or not yet sent
@@ -165,6 +169,7 @@ class ClusterShell {
   // effects.cc
   cluster::Effects WithoutHeld(cluster::Effects effects);
   void CarryOut(cluster::Effects effects);
+  void CarryOutLater(cluster::Effects effects);
   void CarryOutReleased(cluster::Effects effects);
   void OnSaved();
   void StartSave(const cluster::SaveState& save);
@@ -193,23 +198,23 @@ class ClusterShell {
   std::unique_ptr<EventLoop::Timer> early_tick_;
 
   std::unique_ptr<cluster::Core> core_;
-  ClusterFiles files_;
-  std::optional<cluster::HeldEffects> held_;  // these two exist once there is a core
-  std::optional<SaveWaits> save_waits_;
+  std::unique_ptr<ClusterFiles> files_;
+  std::unique_ptr<cluster::HeldEffects> held_;  // these two exist once there is a core
+  std::unique_ptr<SaveWaits> save_waits_;
   SaveTicket last_change_;
-  ClusterBus bus_;
-  Discovery discovery_;
-  EffectQueue effects_;
+  std::unique_ptr<ClusterBus> bus_;
+  std::unique_ptr<Discovery> discovery_;
+  std::unique_ptr<EffectQueue> effects_;
   WriteLease lease_;
-  SlotMigrationLog migrations_;
-  SlotExports exports_;
-  SlotImports imports_;
-  SlotMarks marks_;
-  SetSlotWaits setslot_waits_;
-  FailoverGroup group_;
-  SyncReplication sync_;
-  Router router_;
-  ClusterDatabases databases_{services_};
+  std::unique_ptr<SlotMigrationLog> migrations_;
+  std::unique_ptr<SlotExports> exports_;
+  std::unique_ptr<SlotImports> imports_;
+  std::unique_ptr<SlotMarks> marks_;
+  std::unique_ptr<SetSlotWaits> setslot_waits_;
+  std::unique_ptr<FailoverGroup> group_;
+  std::unique_ptr<SyncReplication> sync_;
+  std::unique_ptr<Router> router_;
+  std::unique_ptr<ClusterDatabases> databases_;
   std::unique_ptr<ShapeShell> shape_;
   std::unique_ptr<SettingsShell> settings_;
   std::unique_ptr<transactions::TransactionShell> transactions_;

@@ -2,9 +2,19 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/saving/held_effects.h"
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
+#include "server/cluster/bus/bus.h"
+#include "server/cluster/bus/discovery.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/effect_queue.h"
+#include "server/cluster/files/cluster_files.h"
+#include "server/cluster/files/save_waits.h"
+#include "server/cluster/migration/slot_exports.h"
+#include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/peer_request.h"
+#include "server/cluster/sync_replication.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
@@ -26,6 +36,8 @@ log::Level LevelOf(cluster::Severity severity) { return static_cast<log::Level>(
 
 // A command's change must survive the process once the command has replied. Keys may leave the node next, and only the
 // mark of their slot leads clients to them.
+void ClusterShell::CarryOutLater(cluster::Effects effects) { effects_->Post(WithoutHeld(std::move(effects))); }
+
 void ClusterShell::CarryOutCommand(cluster::Effects effects) {
   const bool saves = std::ranges::any_of(effects, cluster::IsEffect<cluster::SaveState>);
   const bool saves_later = std::ranges::any_of(effects, [](const cluster::Effect& effect) {
@@ -34,18 +46,18 @@ void ClusterShell::CarryOutCommand(cluster::Effects effects) {
   });
   CarryOut(std::move(effects));
   last_change_ = {.durable = saves ? held_->last_requested() : 0,
-                  .before_reply = saves_later ? files_.saver().Save(NodesSaver::Kind::kBeforeReply) : 0};
+                  .before_reply = saves_later ? files_->saver().Save(NodesSaver::Kind::kBeforeReply) : 0};
   NoticeEndOfHandOver();
 }
 
 cluster::Effects ClusterShell::WithoutHeld(cluster::Effects effects) {
-  sync_.FollowCore(*core_);
+  sync_->FollowCore(*core_);
   effects = held_->Add(loop_.now().mono_ms(), std::move(effects));
   save_waits_->Update();
   return effects;
 }
 
-void ClusterShell::CarryOut(cluster::Effects effects) { effects_.Add(WithoutHeld(std::move(effects))); }
+void ClusterShell::CarryOut(cluster::Effects effects) { effects_->Add(WithoutHeld(std::move(effects))); }
 
 void ClusterShell::OnSaved() {
   const bool had_unsaved_slots = held_->unsaved().slots.any();
@@ -55,7 +67,7 @@ void ClusterShell::OnSaved() {
 }
 
 void ClusterShell::CarryOutReleased(cluster::Effects effects) {
-  effects_.Add(std::move(effects));
+  effects_->Add(std::move(effects));
   save_waits_->Update();
   NoticeEndOfHandOver();
 }
@@ -65,7 +77,7 @@ void ClusterShell::StartSave(const cluster::SaveState& save) {
   RefreshRouting();
   // Votes and the like go straight to nodes.conf, where other servers and older versions find them too.
   const Kind durable = save.slot_moved ? Kind::kDurableJournal : Kind::kDurable;
-  files_.saver().Save(save.must_sync ? durable : Kind::kSoon);
+  files_->saver().Save(save.must_sync ? durable : Kind::kSoon);
 }
 
 bool ClusterShell::IsInsideCommand() const {
@@ -77,13 +89,13 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
     ClusterShell& shell;
     void operator()(const cluster::Send& send) {
       if (shell.services_.scripts.running().given_up()) return;
-      shell.bus_.Send(send.link, send.bytes);
+      shell.bus_->Send(send.link, send.bytes);
     }
     void operator()(const cluster::OpenLink& open) {
-      shell.bus_.Open(open, static_cast<int>(shell.services_.config.cluster_node_timeout),
-                      shell.services_.config.bind_source_addr);
+      shell.bus_->Open(open, static_cast<int>(shell.services_.config.cluster_node_timeout),
+                       shell.services_.config.bind_source_addr);
     }
-    void operator()(const cluster::CloseLink& close) { shell.bus_.Close(close.link); }
+    void operator()(const cluster::CloseLink& close) { shell.bus_->Close(close.link); }
     void operator()(const cluster::SaveState& save) { shell.StartSave(save); }
     void operator()(const cluster::DropKeysInSlots& drop) { shell.DropKeys(drop.slots); }
     void operator()(const cluster::FollowPrimary& follow) { shell.Follow(follow.id, follow.endpoint); }
@@ -91,7 +103,7 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
     void operator()(const cluster::BecomePrimary&) {
       shell.services_.replication.BecomePrimary();
       shell.followed_ = {};
-      if (shell.has_slots()) shell.imports_.DropLeftovers();
+      if (shell.has_slots()) shell.imports_->DropLeftovers();
       if (shell.has_slots()) shell.transactions_->Refresh();
       shell.Tell(cluster::SlotsWithKeys{.slots = shell.SlotsWithKeys(), .promoted = true});
     }
@@ -101,8 +113,8 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
       copy::TargetState(shell.services_.keyspace).Clear();
       shell.transactions_->DropRecords();
       // A primary that started with the old keys would claim their slots, so nodes.conf must not say that first.
-      shell.files_.saver().Pause();
-      shell.services_.durability.EmptyFiles([&saver = shell.files_.saver()] { saver.Resume(); });
+      shell.files_->saver().Pause();
+      shell.services_.durability.EmptyFiles([&saver = shell.files_->saver()] { saver.Resume(); });
       const std::string_view command[] = {"FLUSHALL"};
       shell.services_.unit.Propagate(0, command);
     }
@@ -119,9 +131,9 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
                                                    shell.Tell(cluster::TakeOverRefused{id, reason});
                                                  });
     }
-    void operator()(const cluster::AskSeeds&) { shell.discovery_.ResolveSeeds(); }
+    void operator()(const cluster::AskSeeds&) { shell.discovery_->ResolveSeeds(); }
     void operator()(const cluster::SaveSecret& save) {
-      save.soon ? shell.files_.SaveSecret() : shell.files_.SaveSecretLater();
+      save.soon ? shell.files_->SaveSecret() : shell.files_->SaveSecretLater();
     }
     void operator()(const cluster::Publish& publish) {
       PubSub& pubsub = shell.services_.pubsub;
@@ -144,8 +156,8 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
 void ClusterShell::Follow(const cluster::NodeId& id, const cluster::Endpoint& endpoint) {
   if (has_slots() && followed_ != id) {
     constexpr std::string_view kWhy = "this node is a replica now";
-    exports_.EndAll(SlotMigration::State::kFailed, kWhy);
-    imports_.BecomeReplica(kWhy);
+    exports_->EndAll(SlotMigration::State::kFailed, kWhy);
+    imports_->BecomeReplica(kWhy);
     transactions_->OnDemoted();
   }
   followed_ = id;

@@ -2,6 +2,7 @@
 // outcome.
 #include <utility>
 
+#include "cluster/saving/held_effects.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"

@@ -3,8 +3,11 @@
 
 #include "cluster/start.h"
 #include "server/clients/clients.h"
+#include "server/cluster/bus/bus.h"
+#include "server/cluster/bus/discovery.h"
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/files/cluster_files.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
@@ -62,9 +65,10 @@ cluster::Options ClusterShell::CoreOptions() const {
 }
 
 Error ClusterShell::ReadNodesFile() {
-  if (Error error = files_.Open(CoreOptions(), core_)) return error;
-  held_.emplace(*core_);
-  save_waits_.emplace(loop_, *core_, *held_, files_.saver(), services_.blocking, services_.clients.held());
+  if (Error error = files_->Open(CoreOptions(), core_)) return error;
+  held_ = std::make_unique<cluster::HeldEffects>(*core_);
+  save_waits_ =
+      std::make_unique<SaveWaits>(loop_, *core_, *held_, files_->saver(), services_.blocking, services_.clients.held());
   return {};
 }
 
@@ -80,13 +84,13 @@ Error ClusterShell::Start() {
         "Port {} is too high for cluster mode: the bus port is {} higher. Choose a port below {} or set cluster-port",
         main_port, cluster::kBusPortOffset, 65536 - cluster::kBusPortOffset);
   if (Error error = ReadNodesFile()) return error;
-  if (Error error = bus_.Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog),
-                                config.socket_mark_id))
+  if (Error error = bus_->Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog),
+                                 config.socket_mark_id))
     return error;
-  files_.LoadSecret();
-  static_cast<void>(files_.saver().SaveNow());  // a failure is logged
+  files_->LoadSecret();
+  static_cast<void>(files_->saver().SaveNow());  // a failure is logged
   RefreshRouting();
-  discovery_.CheckOwnAddress(cluster::AddressToCheck(*core_));
+  discovery_->CheckOwnAddress(cluster::AddressToCheck(*core_));
   if (Error error = settings_->Start()) return error;
   return has_slots() ? shape_->Start(*core_) : Error();
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/saving/held_effects.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"

@@ -11,6 +11,7 @@
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/read_run.h"

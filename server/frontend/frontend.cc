@@ -6,6 +6,7 @@
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/frontend/group/group_ports.h"

@@ -6,6 +6,12 @@
 
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
+#include "server/cluster/failover_group.h"
+#include "server/cluster/files/save_waits.h"
+#include "server/cluster/migration/slot_exports.h"
+#include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/routing/redirection.h"
 #include "server/cluster/shards/shards.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"

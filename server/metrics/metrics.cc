@@ -4,6 +4,7 @@
 
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/failover_group.h"
 #include "server/memory/memory_meter.h"
 #include "server/metrics/metrics_lines.h"
 #include "server/metrics/metrics_rows.h"

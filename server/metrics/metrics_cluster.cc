@@ -1,5 +1,6 @@
 // Figures of replication and of the cluster.
 #include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"

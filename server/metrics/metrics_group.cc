@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/failover_group.h"
 #include "server/metrics/metrics_rows.h"
 
 namespace tessera::metrics {

@@ -4,6 +4,7 @@
 
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/failover_group.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"

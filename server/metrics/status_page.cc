@@ -10,6 +10,7 @@
 #include "protocol/error_kind.h"
 #include "server/acl/users.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"

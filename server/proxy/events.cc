@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/clients/clients.h"
+#include "server/cluster/bus/bus.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/server_state.h"
 #include "server/execution/tracking.h"

@@ -12,6 +12,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/routing/redirection.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/config/options.h"

@@ -9,6 +9,7 @@
 #include "protocol/request_writer.h"
 #include "server/base/random.h"
 #include "server/cluster/forwarding.h"
+#include "server/cluster/peer_request.h"
 #include "server/config/config.h"
 #include "server/config/wait_limit.h"
 #include "server/metrics/info.h"

@@ -18,16 +18,11 @@
 #include "server/clients/blocking.h"
 #include "server/clients/held_requests.h"
 #include "server/cluster/files/nodes_saver.h"
+#include "server/cluster/files/save_ticket.h"
 #include "server/execution/footprint.h"
 #include "server/net/event_loop.h"
 
 namespace tessera {
-
-// The saves that cover a change.
-struct SaveTicket {
-  uint64_t durable = 0;       // see HeldEffects::last_requested
-  uint64_t before_reply = 0;  // see NodesSaver::Save
-};
 
 class SaveWaits {
  public:

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/saving/held_effects.h"
 #include "cluster/start.h"
 #include "server/base/random.h"
 #include "server/clients/clients.h"

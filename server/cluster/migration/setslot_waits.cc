@@ -6,6 +6,8 @@
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/files/save_waits.h"
+#include "server/cluster/migration/slot_marks.h"
 #include "server/execution/context.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"

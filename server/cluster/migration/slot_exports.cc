@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cluster/base/slot.h"
+#include "cluster/saving/held_effects.h"
 #include "protocol/args.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"

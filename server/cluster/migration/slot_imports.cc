@@ -1,4 +1,5 @@
 #include "server/cluster/migration/slot_imports.h"
+#include "cluster/saving/held_effects.h"
 #include "server/cluster/database_swap.h"
 
 #include <fmt/format.h>

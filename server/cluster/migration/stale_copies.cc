@@ -11,6 +11,7 @@
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
+#include "server/cluster/sync_replication.h"
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
 #include "server/records/log.h"

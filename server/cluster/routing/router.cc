@@ -7,6 +7,7 @@
 #include "protocol/number.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
+#include "server/cluster/migration/slot_exports.h"
 #include "server/cluster/transactions/admission.h"
 #include "server/execution/execution_unit.h"
 #include "server/replication/replicas.h"

@@ -12,6 +12,7 @@
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/peer_request.h"
 #include "server/config/options.h"
 #include "server/durability/durability.h"
 #include "server/records/log.h"

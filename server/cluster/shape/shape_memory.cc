@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
 #include "server/execution/eviction.h"
 #include "server/memory/memory_meter.h"

@@ -14,6 +14,8 @@
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/bus/proof.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_exports.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/config/options.h"
 #include "server/config/text_file.h"

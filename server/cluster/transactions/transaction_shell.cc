@@ -11,6 +11,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/peer_request.h"
 #include "server/cluster/transactions/preview.h"
 #include "server/config/config.h"
 #include "server/config/wait_limit.h"

@@ -11,6 +11,7 @@
 
 #include "cluster/base/slot.h"
 #include "protocol/glob.h"
+#include "server/cluster/bus/bus.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
 #include "server/commands/admin/guard.h"

@@ -4,6 +4,7 @@
 #include "protocol/split_args.h"
 #include "server/clients/blocking.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/failover_group.h"
 #include "server/commands/data.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"

@@ -10,6 +10,10 @@
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_exports.h"
+#include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/migration/slot_marks.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/credentials.h"
 #include "server/commands/data.h"

@@ -3,6 +3,7 @@
 
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/files/save_waits.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"

@@ -8,6 +8,7 @@
 
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"

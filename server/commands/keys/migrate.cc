@@ -3,6 +3,9 @@
 #include <utility>
 
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/databases.h"
+#include "server/cluster/routing/redirection.h"
+#include "server/cluster/sync_replication.h"
 #include "server/commands/credentials.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"

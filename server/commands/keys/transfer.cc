@@ -14,6 +14,7 @@
 #include "protocol/resp_reply.h"
 #include "protocol/split_args.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_marks.h"
 #include "server/commands/data.h"
 #include "server/commands/specs.h"
 #include "server/commands/streams/streams.h"
