@@ -5,6 +5,7 @@
 #include "protocol/number.h"
 #include "server/rows/categories.h"
 #include "server/rows/command_table.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera::acl {
 
@@ -31,28 +32,9 @@ std::span<const std::string_view> Request::channels() const {
 std::vector<Request::Database> Request::databases() const {
   constexpr uint32_t kAboutKeys = kAclKeyspace | kAclRead | kAclWrite;
   std::vector<Database> found;
-  const auto add = [&](size_t argument) {
+  for (const size_t argument : DatabaseArguments(*row_, argv_))
     if (const auto number = protocol::ParseInt64(argv_[argument])) found.push_back({*number, argument});
-  };
-  switch (row_->databases) {
-    case NamedDatabases::kOnlyFirst:
-      add(1);
-      return found;
-    case NamedDatabases::kOnlyBoth:
-      add(1);
-      add(2);
-      return found;
-    case NamedDatabases::kSecond:
-      add(2);
-      break;
-    case NamedDatabases::kOptionDb:
-      for (size_t i = 3; i + 1 < argv_.size(); ++i)
-        if (CommandTable::SameName(argv_[i], "db")) add(++i);
-      break;
-    case NamedDatabases::kNone:
-    case NamedDatabases::kEvery:
-      break;
-  }
+  if (row_->selects_database() || row_->swaps_databases()) return found;
   const auto is_key = [](const KeySpec& spec) { return (spec.flags & kKeyNotKey) == 0; };
   const bool may_have_keys = argv_.size() > 1 && std::ranges::any_of(row_->keys, is_key);  // not a plain EXEC
   if (may_have_keys || (AclCategories(*row_) & kAboutKeys) != 0) found.push_back({db_, 0});

@@ -8,13 +8,14 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/rows/command_table.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera::database_swap {
 
 std::optional<int> HigherDatabase(const CommandRow& row, Argv argv, int databases) {
   if (!row.swaps_databases()) return std::nullopt;
-  const int first = transactions::DatabaseIn(argv[1], databases, -1);
-  const int second = transactions::DatabaseIn(argv[2], databases, -1);
+  const int first = DatabaseIn(argv[1], databases, -1);
+  const int second = DatabaseIn(argv[2], databases, -1);
   if (first < 0 || second < 0 || first == second) return std::nullopt;
   return std::max(first, second);
 }

@@ -100,11 +100,9 @@ StreamPosition CommitTracker::DependencyOf(const CommandRow& row, std::span<cons
   if (!has_pending()) return 0;
   if (changed || ShowsAnyData(row)) return Latest();
   if (row.keys.empty() || row.has(kPubsub)) return 0;
-  positions_.clear();
-  FindRoutedKeys(row, argv, positions_);
   StreamPosition position = 0;
-  for (const KeyPosition& key : positions_)
-    position = std::max(position, keys_->PositionOf(argv[static_cast<size_t>(key.index)], committed_));
+  for (const RequestKey& key : request_keys_.Find(row, argv))
+    position = std::max(position, keys_->PositionOf(key.name, committed_));
   return position > committed_ ? position : 0;
 }
 

@@ -17,6 +17,7 @@
 #include "server/execution/reply_barrier.h"
 #include "server/execution/stream.h"
 #include "server/rows/command.h"
+#include "server/rows/request_keys.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -103,7 +104,7 @@ class CommitTracker final : private store::ChangeObserver {
   bool last_iteration_changed_ = false;
   bool timed_out_ = false;
   bool refuses_writes_ = false;
-  std::vector<KeyPosition> positions_;  // reused
+  RequestKeys request_keys_;  // reused
 };
 
 }  // namespace tessera

@@ -425,10 +425,8 @@ void Dispatcher::CountHotKeys(const CommandContext& context, int64_t duration_us
   const Argv argv = context.argv;
   const CommandCost cost = {
       .us = static_cast<uint64_t>(duration_us), .bytes_in = protocol::RequestBytes(argv), .bytes_out = reply_bytes};
-  std::vector<KeyPosition> positions;
-  FindRoutedKeys(context.row, argv, positions);
   std::vector<std::string_view> keys;
-  for (const KeyPosition& position : positions) keys.push_back(argv[static_cast<size_t>(position.index)]);
+  for (const RequestKey& key : RequestKeys(context.row, argv)) keys.push_back(key.name);
   const uint16_t slot = keys.empty() ? 0 : services_.keyspace.Prepare(keys.front()).slot();
   services_.key_usage.hot_keys.Add(keys, slot, cost, services_.keyspace.RandomBelow(UINT32_MAX), context.now.unix_ms);
 }

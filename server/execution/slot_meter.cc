@@ -6,7 +6,6 @@
 #include "protocol/request_writer.h"
 #include "server/execution/execution_unit.h"
 #include "server/records/key_usage.h"
-#include "server/rows/command_table.h"
 
 namespace tessera {
 namespace {
@@ -23,8 +22,8 @@ uint64_t ReceivedBytes(const Session& session, SlotMeter::Request request) {
 }  // namespace
 
 int SlotMeter::SlotOf(const CommandRow& row, Request request) {
-  FindRoutedKeys(row, request, positions_);
-  return positions_.empty() ? -1 : cluster::SlotOf(request[static_cast<size_t>(positions_.front().index)]);
+  const RequestKeys& keys = request_keys_.Find(row, request);
+  return keys.empty() ? -1 : cluster::SlotOf(keys.front().name);
 }
 
 void SlotMeter::OnQueued(Session& session, const CommandRow& row, Request request) {

@@ -9,10 +9,10 @@
 #include <cstdint>
 #include <span>
 #include <string_view>
-#include <vector>
 
 #include "server/clients/session.h"
 #include "server/rows/command.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera {
 
@@ -41,7 +41,7 @@ class SlotMeter {
   const ExecutionUnit& unit_;
   int transaction_slot_ = -1;  // of the running EXEC
   int last_slot_ = -1;         // of the command that was executed last
-  std::vector<KeyPosition> positions_;
+  RequestKeys request_keys_;
 };
 
 }  // namespace tessera

@@ -52,12 +52,11 @@ std::optional<int> SlotOfDelegate(const Request& script) {
   Proxy& proxy = script.client.proxy();
   if (proxy.services().config.proxy_pipeline_order == config::PipelineOrder::kKeys) return std::nullopt;
   proxy.links().Refresh();
-  FindRoutedKeys(script.row, script.argv, proxy.spare_keys());
   // A running vote finds the node with more than half of the keys. If there is none, any of them will do.
   int chosen = 0, lead = 0;
   const OutboundLink* node = nullptr;
-  for (const KeyPosition& key : proxy.spare_keys()) {
-    const int slot = cluster::SlotOf(script.argv[static_cast<size_t>(key.index)]);
+  for (const RequestKey& key : proxy.spare_keys().Find(script.row, script.argv)) {
+    const int slot = cluster::SlotOf(key.name);
     if (lead == 0) {
       chosen = slot;
       node = proxy.links().OwnerOf(slot);
@@ -142,10 +141,8 @@ void ScanNextShard(const std::shared_ptr<ScanCall>& call) {
 int CommonSlot(const Request& request, int slot) {
   if (request.row.has(kShowsAnyKey) && cross_slot::PatternsOf(request.row, request.argv)) [[unlikely]]
     return kSeveralSlots;
-  std::vector<KeyPosition>& keys = request.client.proxy().spare_keys();
-  FindRoutedKeys(request.row, request.argv, keys);
-  for (const KeyPosition& key : keys) {
-    const int own = cluster::SlotOf(request.argv[static_cast<size_t>(key.index)]);
+  for (const RequestKey& key : request.client.proxy().spare_keys().Find(request.row, request.argv)) {
+    const int own = cluster::SlotOf(key.name);
     if (slot != kNoKeys && slot != own) return kSeveralSlots;
     slot = own;
   }

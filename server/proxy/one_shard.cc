@@ -11,10 +11,8 @@ OneShard::OneShard(Proxy& proxy) : proxy_(proxy) { proxy.links().Refresh(); }
 
 void OneShard::AddKeys(const CommandRow& row, Argv argv) {
   needs_several_ |= row.has(kShowsAnyKey) && cross_slot::PatternsOf(row, argv);
-  std::vector<KeyPosition>& keys = proxy_.spare_keys();
-  FindRoutedKeys(row, argv, keys);
-  for (size_t i = 0; i < keys.size() && !needs_several_; ++i)
-    AddSlot(cluster::SlotOf(argv[static_cast<size_t>(keys[i].index)]));
+  for (const RequestKey& key : proxy_.spare_keys().Find(row, argv))
+    if (!needs_several_) AddSlot(cluster::SlotOf(key.name));
 }
 
 void OneShard::AddSlot(cluster::Slot slot) {

@@ -109,7 +109,7 @@ void Proxy::Cron() {
     return client->has_requests() && client->session().blocked.kind != BlockKind::kKeys;
   };
   services_.stats.proxy_waiting_clients = static_cast<uint64_t>(std::ranges::count_if(clients_, waits));
-  spare_keys_ = std::vector<KeyPosition>();
+  spare_keys_ = RequestKeys();
 }
 
 // A client that gets no reply cannot know whether its write has run, and many libraries would send it again.

@@ -23,6 +23,7 @@
 #include "server/proxy/script_cache.h"
 #include "server/proxy/script_history.h"
 #include "server/requests/import_pacer.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera::proxy {
 
@@ -56,7 +57,7 @@ class Proxy {
   // The slots of one request, ascending and unique, also if they are on one shard.
   void CountSlotsUsedTogether(std::span<const cluster::Slot> slots);
   protocol::OutputBuffer& spare_output() { return spare_output_; }
-  std::vector<KeyPosition>& spare_keys() { return spare_keys_; }
+  RequestKeys& spare_keys() { return spare_keys_; }
   bool has_clients() const { return !clients_.empty(); }
   void Add(Client& client);
   void Remove(Client& client);
@@ -84,7 +85,7 @@ class Proxy {
   std::vector<Client*> gathering_;
   std::unique_ptr<EventLoop::Timer> gathering_timer_;
   protocol::OutputBuffer spare_output_;
-  std::vector<KeyPosition> spare_keys_;
+  RequestKeys spare_keys_;
   cross_slot::CopiesPool copies_;
   ScriptHistory script_history_;
   uint64_t last_transaction_;  // it starts at random, so that it differs from that of every other process

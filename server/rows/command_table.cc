@@ -180,9 +180,9 @@ bool FindRoutedKeys(const CommandRow& row, Argv argv, std::vector<KeyPosition>& 
   const int count = LeadingDigits(argv[at]);
   // CMS.MERGE and TDIGEST.MERGE look at their target before they refuse a wrong count.
   const bool uses_target_first = row.group == Group::kModule && row.keys.size() > 1;
-  if (!AddCountedKeys(*counted, argv, at, count, 0, keys) && !uses_target_first) return false;
+  if (!AddCountedKeys(*counted, argv, at, count, counted->flags, keys) && !uses_target_first) return false;
   for (const KeySpec& spec : row.keys)
-    if (&spec != &*counted) keys.push_back({spec.index});
+    if (&spec != &*counted) keys.push_back({spec.index, spec.flags});
   return true;
 }
 
@@ -195,7 +195,11 @@ bool FindKeys(const CommandRow& row, Argv argv, std::vector<KeyPosition>& keys) 
   });
   keys.clear();
   if (reliable && AddSpecifiedKeys(row, argv, keys)) return true;
-  return FindRoutedKeys(row, argv, keys);
+  const bool is_well_formed = FindRoutedKeys(row, argv, keys);
+  // As in Redis, the keys have no flags if their count is not a plain number.
+  if (row.find_keys == nullptr && std::ranges::count(row.keys, KeySpec::Find::kKeyNum, &KeySpec::find) != 0)
+    for (KeyPosition& key : keys) key.flags = 0;
+  return is_well_formed;
 }
 
 }  // namespace tessera

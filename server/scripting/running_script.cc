@@ -1,10 +1,10 @@
 #include "server/scripting/running_script.h"
+#include "server/rows/request_keys.h"
 
 #include <algorithm>
 #include <cassert>
 
 #include "cluster/base/slot.h"
-#include "protocol/ascii.h"
 #include "protocol/number.h"
 #include "server/acl/users.h"
 #include "server/clients/monitors.h"
@@ -26,13 +26,6 @@ namespace tessera {
 namespace {
 
 constexpr int64_t kLookUs = 1000;
-
-bool MaySortByOtherKeys(const CommandRow& row, Argv argv) {
-  if (row.across.needs != Needs::kSortPatterns) return false;
-  return std::ranges::any_of(argv.subspan(2), [](std::string_view word) {
-    return protocol::EqualsIgnoreCase(word, "GET") || word.find('*') != std::string_view::npos;
-  });
-}
 
 }  // namespace
 
@@ -303,12 +296,11 @@ std::string RunningScript::Redirect(std::string_view refusal) {
   if (queries_all_shards && wrote_ && !gates.HasAllKeys()) return true;
   if (row.keys.empty()) return row.uses_all_keys() && !gates.HasAllKeys();
   // The source of a migration has sent the script here for its declared keys, and may still have others.
-  return session_.asking || MaySortByOtherKeys(row, argv) || !gates.RouteOf(session_, row, argv).is_local();
+  return session_.asking || !SortPatternArguments(row, argv).empty() || !gates.RouteOf(session_, row, argv).is_local();
 }
 
 void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const std::string_view> argv) {
-  std::vector<KeyPosition> keys;
-  FindRoutedKeys(row, argv, keys);
+  const RequestKeys keys(row, argv);
   may_redirect_ = keys.empty() && !row.can_write();
   if (keys.empty() || (!caller_->user->unlimited() && !MayRun(argv).value_or(false))) return;
   Gatekeeper& gates = services_.dispatcher.gates();
@@ -318,16 +310,13 @@ void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const s
 
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {
   const auto undeclared_key_error = [&] {
-    std::vector<KeyPosition> keys;
-    FindRoutedKeys(row, argv, keys);
-    for (const KeyPosition& position : keys)
-      if (const std::string_view key = argv[static_cast<size_t>(position.index)]; cluster::SlotOf(key) != slot_)
-        return UndeclaredKeyError(key);
+    for (const RequestKey& key : RequestKeys(row, argv))
+      if (cluster::SlotOf(key.name) != slot_) return UndeclaredKeyError(key.name);
     return std::string();
   };
   if (row.keys.empty()) {
-    const bool is_partial = caller_->is_forwarded() && (row.acl & kAclKeyspace) != 0 && row.has(kReadOnly | kWrite) &&
-                            !services_.dispatcher.gates().HasAllKeys();
+    const bool is_partial =
+        caller_->is_forwarded() && row.uses_all_keys() && !services_.dispatcher.gates().HasAllKeys();
     return is_partial ? "ERR Script attempted to access the keys of all shards" : "";
   }
   const Route route = services_.dispatcher.gates().RouteOf(session_, row, argv);
@@ -340,9 +329,9 @@ std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const
   if (!route.is_local()) return "ERR Script attempted to access a non local key in a cluster node";
   // Scripts without flags may use any key of this node, as they always could.
   if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0 || caller_->spans_slots) return {};
-  std::vector<KeyPosition> keys;
-  if (!FindRoutedKeys(row, argv, keys) || keys.empty()) return {};
-  const int slot = cluster::SlotOf(argv[static_cast<size_t>(keys[0].index)]);
+  const RequestKeys keys(row, argv);
+  if (keys.empty()) return {};
+  const int slot = cluster::SlotOf(keys.front().name);
   if (slot_ >= 0 && slot != slot_)
     return caller_->is_forwarded() ? undeclared_key_error()
                                    : "ERR Script attempted to access keys that do not hash to the same slot";

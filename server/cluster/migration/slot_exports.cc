@@ -251,12 +251,10 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
   }
   const auto [found, row, parent] = services_.commands.FindInLog(command);
   if (found != CommandTable::Found::kYes || row->has(kPubsub)) return;
-  positions_.clear();
-  FindRoutedKeys(*row, command, positions_);
-  const auto slot_of = [&](const KeyPosition& key) { return cluster::SlotOf(command[static_cast<size_t>(key.index)]); };
+  const RequestKeys& keys = request_keys_.Find(*row, command);
   // Functions and search definitions are in no slot.
   const bool functions = EqualsIgnoreCase(command[0], "FUNCTION");
-  const bool all = positions_.empty() && row->has(kWrite) && row->group != Group::kModule && !functions;
+  const bool all = keys.empty() && row->has(kWrite) && row->group != Group::kModule && !functions;
   for (const auto& job : jobs_) {
     // Clients load functions only on nodes with slots, so the target would miss this change.
     if (functions && job->to_new_shard && job->record->state != State::kGranted)
@@ -267,9 +265,9 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
       End(*job, State::kFailed, fmt::format("{} changed all slots at once", command[0]));
       continue;
     }
-    const auto leaves = [&](const KeyPosition& key) { return job->record->slots.test(slot_of(key)); };
-    if (std::ranges::none_of(positions_, leaves)) continue;
-    if (!std::ranges::all_of(positions_, leaves)) {
+    const auto leaves = [&](const RequestKey& key) { return job->record->slots.test(cluster::SlotOf(key.name)); };
+    if (std::ranges::none_of(keys, leaves)) continue;
+    if (!std::ranges::all_of(keys, leaves)) {
       End(*job, State::kFailed, fmt::format("{} changed keys both in migrating slots and in other slots", command[0]));
       continue;
     }

@@ -38,6 +38,7 @@
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
 #include "server/rows/command_table.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera {
 
@@ -99,9 +100,9 @@ class SlotExports final : public CommandListener {
   SlotMigrationLog& log_;
   std::list<std::unique_ptr<Job>> jobs_;
   bool holding_ = false;
-  cluster::SlotSet written_later_;      // clients' writes to these wait
-  cluster::SlotSet served_later_;       // and all commands to these
-  std::vector<KeyPosition> positions_;  // reused
+  cluster::SlotSet written_later_;  // clients' writes to these wait
+  cluster::SlotSet served_later_;   // and all commands to these
+  RequestKeys request_keys_;        // reused
 };
 
 }  // namespace tessera

@@ -278,11 +278,10 @@ std::string SlotImports::Admit(const Session& source, const CommandRow& row, std
                                                           : "ERR an import may not run scripts or change functions";
   }
   if (row.has(kInStream) && !row.has(kAssignsSlot)) return {};
-  positions_.clear();
-  FindRoutedKeys(row, argv, positions_);
-  if (positions_.empty()) return "ERR an import may change only keys of its slots";
-  for (const KeyPosition& key : positions_)
-    if (const cluster::Slot slot = cluster::SlotOf(argv[static_cast<size_t>(key.index)]); !job->record->slots[slot])
+  const RequestKeys& keys = request_keys_.Find(row, argv);
+  if (keys.empty()) return "ERR an import may change only keys of its slots";
+  for (const RequestKey& key : keys)
+    if (const cluster::Slot slot = cluster::SlotOf(key.name); !job->record->slots[slot])
       return fmt::format("ERR slot {} is not part of the import", slot);
   return {};
 }

@@ -24,6 +24,7 @@
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
 #include "server/rows/command.h"
+#include "server/rows/request_keys.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -147,7 +148,7 @@ class SlotImports final : public store::ChangeObserver {
   std::map<uint64_t, cluster::SlotSet> waiting_;          // for that: sessions of sources, and what they bring
   cluster::SlotSet foreign_;                              // of all these
   bool observing_ = false;                                // the keyspace, for as long as there is something under way
-  std::vector<KeyPosition> positions_;                    // reused
+  RequestKeys request_keys_;                              // reused
   int64_t dropped_ms_ = 0;                                // monotonic; when keys were last dropped
   DropStatistics ended_drops_;
 };

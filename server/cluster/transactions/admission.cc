@@ -115,8 +115,8 @@ Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_
     if (Error error = database_swap::RefusalToPrepare(services)) return error;
   bool uses_other_database = db != 0;
   if (row->databases != NamedDatabases::kNone)
-    ForEachKey(*row, argv, db, ctx.keyspace.database_count(),
-               [&](int key_db, size_t) { uses_other_database |= key_db != 0; });
+    for (const RequestKey& key : RequestKeys(*row, argv, db, ctx.keyspace.database_count()))
+      uses_other_database |= key.db != 0;
   if (uses_other_database && row->can_write())
     if (Error error = services.cluster->databases().WriteRefusal()) return error;
   if (item != Item::kEffect)

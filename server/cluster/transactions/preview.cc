@@ -71,7 +71,7 @@ void Preview::OnOtherKey(int db, std::string_view key) {
 }
 
 void Preview::CloneKeysOf(int db, const CommandRow& row, Argv argv) {
-  ForEachKey(row, argv, db, keyspace_.database_count(), [&](int key_db, size_t index) { Clone(key_db, argv[index]); });
+  for (const RequestKey& key : RequestKeys(row, argv, db, keyspace_.database_count())) Clone(key.db, key.name);
 }
 
 void Preview::Clone(int db, std::string_view key) {

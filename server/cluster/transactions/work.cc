@@ -4,7 +4,6 @@
 #include <set>
 
 #include "persistence/rdb/dump.h"
-#include "protocol/ascii.h"
 #include "protocol/raw_reply.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"
@@ -86,22 +85,6 @@ void AppendStreamExcerpt(const store::Stream& stream, int db, std::string_view k
 }
 
 }  // namespace
-
-int DatabaseIn(std::string_view text, int databases, int otherwise) {
-  const int64_t db = protocol::ParseInt64(text).value_or(-1);
-  return db >= 0 && db < databases ? static_cast<int>(db) : otherwise;
-}
-
-void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
-                const std::function<void(int db, size_t index)>& visit) {
-  int other_db = row.databases == NamedDatabases::kSecond ? DatabaseIn(argv[2], databases, db) : db;
-  for (size_t i = 3; row.databases == NamedDatabases::kOptionDb && i + 1 < argv.size(); ++i)
-    if (protocol::EqualsIgnoreCase(argv[i], "DB")) other_db = DatabaseIn(argv[++i], databases, db);
-  std::vector<KeyPosition> keys;
-  FindRoutedKeys(row, argv, keys);
-  for (const KeyPosition& key : keys) visit(key.index == 2 ? other_db : db, static_cast<size_t>(key.index));
-  if (row.databases == NamedDatabases::kSecond) visit(other_db, 1);
-}
 
 std::string ExpiryOfMember(store::EntryRef set, std::string_view member) {
   const int64_t time_ms = set ? static_cast<const store::Set*>(set.object())->ExpiryOf(member) : store::kNoExpiry;

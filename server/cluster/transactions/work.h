@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server/execution/context.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera::transactions {
 
@@ -56,11 +57,6 @@ struct Key {
   std::string name;
   auto operator<=>(const Key&) const = default;
 };
-
-int DatabaseIn(std::string_view text, int databases, int otherwise);
-// With the destination of MOVE or COPY in its own database.
-void ForEachKey(const CommandRow& row, Argv argv, int db, int databases,
-                const std::function<void(int db, size_t index)>& visit);
 
 // The part of a value that a command needs. Without `whole`, a value of another type than list, set, sorted set or
 // stream is copied as an empty string. A copy becomes empty only if the value would.

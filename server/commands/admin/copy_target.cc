@@ -18,6 +18,7 @@
 #include "server/replication/copy/target_state.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
+#include "server/rows/request_keys.h"
 
 namespace tessera {
 namespace copy {
@@ -87,16 +88,14 @@ class ChangeRunner {
     if (row.has(kMovesSlots) || row.find_flags != nullptr) return false;  // MIGRATE and scripts
     if (slot == kDefinition) return row.keys.empty() && (row.group == Group::kModule || row.group == Group::kScripting);
     if (!ctx_.keyspace.cluster()) return !row.keys.empty() || row.swaps_databases();
-    FindRoutedKeys(row, argv_, keys_);
-    return !keys_.empty() && std::ranges::all_of(keys_, [&](const KeyPosition& key) {
-      return ctx_.keyspace.Prepare(argv_[static_cast<size_t>(key.index)]).slot() == slot;
-    });
+    const auto is_in_slot = [&](const RequestKey& key) { return ctx_.keyspace.Prepare(key.name).slot() == slot; };
+    return !keys_.Find(row, argv_).empty() && std::ranges::all_of(keys_, is_in_slot);
   }
 
   CommandContext& ctx_;
   Session session_{ctx_.session.id, SessionKind::kSlotSource};
   std::vector<std::string_view> argv_;
-  std::vector<KeyPosition> keys_;
+  RequestKeys keys_;
 };
 
 // Prefetches the keys of several changes at once.

@@ -36,9 +36,8 @@ void LogIfSlow(Client& client, std::string_view name, const Plan& plan, size_t s
   const std::string note = fmt::format("(slots: {}, shards: {})", plan.slots.size(), shards);
   Words words = {name, note};
   for (const Command& command : plan.commands)
-    ForEachKey(*command.row, command.argv, command.db, services.keyspace.database_count(), [&](int, size_t index) {
-      if (words.size() < 2 + kLoggedKeysMax) words.push_back(command.argv[index]);
-    });
+    for (const RequestKey& key : command.keys(services.keyspace.database_count()))
+      if (words.size() < 2 + kLoggedKeysMax) words.push_back(key.name);
   const Session& session = client.session();
   services.slowlog.Add(SlowLog::Kind::kSlow, words, now.unix_ms / 1000, duration_us, session.peer, session.name, {},
                        config.slowlog_max_len);

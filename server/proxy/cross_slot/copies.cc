@@ -26,11 +26,9 @@ using transactions::Item;
 std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
   const CommandRow& row = *commands.FindInLog(command).row;
   if (PatternsOf(row, command)) return std::nullopt;
-  std::vector<KeyPosition> keys;
-  FindRoutedKeys(row, command, keys);
   int slot = kAnyShard;
-  for (const KeyPosition& key : keys) {
-    const int own = cluster::SlotOf(command[static_cast<size_t>(key.index)]);
+  for (const RequestKey& key : RequestKeys(row, command)) {
+    const int own = cluster::SlotOf(key.name);
     if (const int other = std::exchange(slot, own); other != kAnyShard && other != own) return std::nullopt;
   }
   return slot;
@@ -143,8 +141,7 @@ void Copies::RunOnKeys(CommandContext& ctx) {
   const CommandRow& row = ctx.row;
   std::set<Key> keys;
   if (plan_->MayUsePreviews() && !row.is_script())
-    ForEachKey(row, ctx.argv, ctx.session.db, keyspace_.database_count(),
-               [&](int db, size_t index) { keys.insert({db, std::string(ctx.argv[index])}); });
+    for (const RequestKey& key : KeysOf(ctx)) keys.insert({key.db, std::string(key.name)});
   // A shard channel is no key, but its message is an effect for the owner of its slot.
   if (command_->is_script()) Fetch(keys, OnlyNeedsExistence(row) && row.has(kWrite) ? Use::kDeletion : Use::kAny);
   if (row.has(kPubsub)) keys.clear();
@@ -173,10 +170,10 @@ void Copies::RunOnKeys(CommandContext& ctx) {
 // keys converted to that clock and back. So a time to live stays the same when a value moves to another shard.
 bool Copies::ExecuteByOwnersClocks(CommandContext& ctx) {
   std::map<Key, int64_t> times;
-  ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(), [&](int db, size_t index) {
-    const Key key = {db, std::string(ctx.argv[index])};
+  for (const RequestKey& named : KeysOf(ctx)) {
+    const Key key = {named.db, std::string(named.name)};
     times[key] = TimeOf(key);
-  });
+  }
   const int64_t earliest_ms = keyspace_.now_ms();
   const auto is_as_first = [&times](const auto& entry) { return entry.second == times.begin()->second; };
   if (!times.empty() && std::ranges::all_of(times, is_as_first) && !PatternsOf(ctx.row, ctx.argv))
@@ -227,8 +224,7 @@ void Copies::AddEffects(CommandContext& ctx, bool as_values) {
 
 void Copies::NoteReplaceable(const CommandContext& ctx, size_t first) {
   std::vector<Key> keys;
-  ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(),
-             [&](int db, size_t index) { keys.push_back({db, std::string(ctx.argv[index])}); });
+  for (const RequestKey& key : KeysOf(ctx)) keys.push_back({key.db, std::string(key.name)});
   const bool changes_only_its_key = keys.size() == 1 && ctx.row.has(kWrite) && ctx.row.group != Group::kModule;
   if (!changes_only_its_key) return replaceable_.clear();
   const auto known = replaceable_.find(keys[0]);

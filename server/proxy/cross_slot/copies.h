@@ -68,6 +68,9 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   Error RefusalInScript(const CommandRow& row) const;
   void RunOnKeys(CommandContext& ctx);
   void Fail(std::string_view error);
+  RequestKeys KeysOf(const CommandContext& ctx) const {
+    return {ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count()};
+  }
   // The reply in RESP 2, of a command that changes nothing.
   std::string ReadCopies(const CommandContext& ctx, Argv argv);
 

@@ -1,10 +1,8 @@
 #include "server/proxy/cross_slot/plan.h"
 
 #include <algorithm>
-#include <set>
 
 #include "cluster/base/slot.h"
-#include "protocol/ascii.h"
 #include "server/cluster/database_swap.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
@@ -38,15 +36,6 @@ bool IsSupported(const CommandRow& row) {
   return !row.is_forwarded_as(Forwarding::kSlotBySlot) && !row.is_forwarded_as(Forwarding::kOneSlot);
 }
 
-std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv) {
-  std::vector<KeyPosition> keys;
-  std::set<size_t> destinations;
-  if (row.group != Group::kModule) FindKeys(row, argv, keys);
-  for (const KeyPosition& key : keys)
-    if ((key.flags & kKeyOW) != 0) destinations.insert(static_cast<size_t>(key.index));
-  return destinations;
-}
-
 void SortUnique(std::vector<cluster::Slot>& slots) {
   std::sort(slots.begin(), slots.end());
   slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
@@ -69,8 +58,7 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
   commands.reserve(queued_.size());
   for (const auto& [row, argv] : queued_) {
     Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
-    ForEachKey(*row, command.argv, db, databases,
-               [&command](int, size_t index) { command.slots.push_back(cluster::SlotOf(command.argv[index])); });
+    for (const RequestKey& key : command.keys(databases)) command.slots.push_back(cluster::SlotOf(key.name));
     const bool only_sorts = row->across.needs == Needs::kSortPatterns && command.slots.size() == 1;
     if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
       command.has_patterns = true;
@@ -87,7 +75,7 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
     uses_copies |= command.on_copies;
     has_script |= command.is_script();
     may_need_other_keys |= MayNeedOtherKeys(command);
-    if (row->selects_database()) db = transactions::DatabaseIn(argv[1], databases, db);
+    if (row->selects_database()) db = DatabaseIn(argv[1], databases, db);
   }
   SortUnique(slots);
   if (!uses_copies) return;
@@ -139,10 +127,9 @@ void Plan::ChooseCopies() {
     const CommandRow& row = *command->row;
     if (row.can_write() && !row.has(kPubsub)) {
       command->on_copies |= row.is_forwarded_as(Forwarding::kFlush) && (!copies.empty() || whole_slots.any());
-      ForEachKey(row, command->argv, command->db, databases_, [&](int db, size_t index) {
-        const std::string_view key = command->argv[index];
-        command->on_copies |= copies.contains({db, std::string(key)}) || whole_slots[cluster::SlotOf(key)];
-      });
+      for (const RequestKey& key : command->keys(databases_))
+        command->on_copies |=
+            copies.contains({key.db, std::string(key.name)}) || whole_slots[cluster::SlotOf(key.name)];
     }
     if (!command->on_copies) continue;
     const Need need = NeedOf(row, command->argv);
@@ -155,18 +142,15 @@ void Plan::ChooseCopies() {
 }
 
 void Plan::AddCopies(Command& command, const Need& need) {
-  const std::set<size_t> destinations = need.extend == nullptr && command.slots.size() > 1
-                                            ? DestinationsOf(*command.row, command.argv)
-                                            : std::set<size_t>();
-  ForEachKey(*command.row, command.argv, command.db, databases_, [&](int db, size_t index) {
-    const auto [place, is_new] = copies.try_emplace({db, std::string(command.argv[index])});
+  for (const RequestKey& key : command.keys(databases_)) {
+    const auto [place, is_new] = copies.try_emplace({key.db, std::string(key.name)});
     Excerpt& excerpt = place->second.excerpt;
-    if (need.extend != nullptr) need.extend(command.argv, index, excerpt);
-    excerpt.whole |= need.extend == nullptr && !destinations.contains(index);
+    if (need.extend != nullptr) need.extend(command.argv, key.index, excerpt);
+    excerpt.whole |= need.extend == nullptr && !(command.slots.size() > 1 && IsDestination(*command.row, key));
     // A move changes the order of a sorted set, so the ends that a later command needs are not known.
     excerpt.whole |=
-        !is_new && (!excerpt.min.empty() || (index == 2 && command.row->across.needs == Needs::kMovedMembers));
-  });
+        !is_new && (!excerpt.min.empty() || (key.index == 2 && command.row->across.needs == Needs::kMovedMembers));
+  }
 }
 
 bool Plan::UsesCopiesAfterSwap() const {

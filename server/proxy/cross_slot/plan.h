@@ -17,7 +17,6 @@
 
 namespace tessera::proxy::cross_slot {
 
-using transactions::ForEachKey;
 using transactions::Key;
 using Words = std::vector<std::string_view>;
 
@@ -46,6 +45,7 @@ struct Command {
   std::string reply = {};
   std::vector<std::pair<int, std::string>> effects = {};  // a slot, and items for its owner
 
+  RequestKeys keys(int databases) const { return {*row, argv, db, databases}; }
   bool is_script() const { return row->is_script(); }
   bool runs_pieces() const { return !pieces.empty() && !protocol::IsRawError(reply); }
 };
@@ -105,8 +105,10 @@ class Plan {
   const std::vector<QueuedCommand> queued_;
 };
 
-// The arguments whose keys the command replaces without reading them.
-std::set<size_t> DestinationsOf(const CommandRow& row, Argv argv);
+// Whether the command replaces the key without reading it.
+inline bool IsDestination(const CommandRow& row, const RequestKey& key) {
+  return row.group != Group::kModule && (key.flags & kKeyOW) != 0;
+}
 void SortUnique(std::vector<cluster::Slot>& slots);
 // Returns false if the ascending list has the slot already.
 bool InsertSorted(std::vector<cluster::Slot>& slots, cluster::Slot slot);

@@ -252,16 +252,15 @@ void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
 void Copies::LoadExcerpt(const CommandContext& ctx, const Key& key) {
   const Need need = NeedOf(ctx.row, ctx.argv);
   const bool has_excerpt = need.extend != nullptr && ctx.row.group != Group::kStream;  // that has no entries
-  const std::set<size_t> destinations = MayRunAtOwner(ctx.row) ? DestinationsOf(ctx.row, ctx.argv) : std::set<size_t>();
   Excerpt excerpt;
-  ForEachKey(ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count(), [&](int db, size_t index) {
-    if (db != key.db || ctx.argv[index] != key.name) return;
+  for (const RequestKey& named : KeysOf(ctx)) {
+    if (named.db != key.db || named.name != key.name) continue;
     if (has_excerpt) {
-      need.extend(ctx.argv, index, excerpt);
+      need.extend(ctx.argv, named.index, excerpt);
     } else {
-      excerpt.whole |= !destinations.contains(index) && !OnlyNeedsExistence(ctx.row);
+      excerpt.whole |= !(MayRunAtOwner(ctx.row) && IsDestination(ctx.row, named)) && !OnlyNeedsExistence(ctx.row);
     }
-  });
+  }
   if (excerpt.whole) return FetchWholeValue(key);
   std::string fetch;
   excerpt.AppendTo(fetch, key.db, key.name);

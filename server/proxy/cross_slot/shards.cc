@@ -122,7 +122,7 @@ void Shards::AddPermit(const Command& command) {
   constexpr size_t kValueBytesMax = 256;
   Words argv;
   for (const std::string_view argument : command.argv) argv.push_back(argument.substr(0, kValueBytesMax));
-  ForEachKey(*command.row, command.argv, 0, 1, [&](int, size_t index) { argv[index] = command.argv[index]; });
+  for (const RequestKey& key : RequestKeys(*command.row, command.argv)) argv[key.index] = key.name;
   for (Shard* shard : owners) AppendItem(shard->work, Item::kPermit, command.db, argv);
 }
 
@@ -147,9 +147,8 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
     } else if (command.row->uses_all_keys()) {
       for (Shard& shard : shards_) AppendItem(shard.work, Item::kPermit, command.db, command.argv);
     } else if (!command.on_copies && !command.row->has(kPubsub)) {
-      ForEachKey(*command.row, command.argv, command.db, databases, [&](int db, size_t index) {
-        AppendItem(Of(cluster::SlotOf(command.argv[index])).work, Item::kKey, db, {command.argv[index]});
-      });
+      for (const RequestKey& key : command.keys(databases))
+        AppendItem(Of(cluster::SlotOf(key.name)).work, Item::kKey, key.db, {key.name});
     }
   }
 }

@@ -1,12 +1,11 @@
 #include "server/tools/feed/command_keys.h"
+#include "server/rows/request_keys.h"
 
 #include "cluster/base/slot.h"
 #include "cluster/base/text.h"
 #include "server/rows/one_slot_commands.h"
 
 namespace tessera::tools {
-
-using protocol::EqualsIgnoreCase;
 
 std::string_view KeyPattern::suffix() const {
   const std::string_view rest = text.substr(text.find('*') + 1);
@@ -22,7 +21,6 @@ bool CommandKeys::Parse(int db, const Words& command) {
   const CommandTable::Result result = table_.Find(argv);
   row = result.row;
   if (result.found != CommandTable::Found::kYes || std::ssize(argv) < std::abs(row->arity)) return false;
-  positions_.clear();
   FindKeys(*row, argv, positions_);
   for (const KeyPosition& key : positions_) {
     const auto index = static_cast<size_t>(key.index);
@@ -30,18 +28,13 @@ bool CommandKeys::Parse(int db, const Words& command) {
   }
 
   if (row->swaps_databases()) patterns.push_back({"*", 0});
-  if (row->databases == NamedDatabases::kSecond) {
-    keys = {{db, argv[1], 1, true, true}, {db, argv[1], 1, true, false}};
-    db_argument = 2;
+  if (row->databases == NamedDatabases::kSecond) keys = {{db, argv[1], 1, true, true}, {db, argv[1], 1, true, false}};
+  if (const std::vector<size_t> named = DatabaseArguments(*row, argv); keys.size() == 2 && !named.empty()) {
+    db_argument = named.back();
+    return cluster::ParseNumber(argv[db_argument], keys[1].db);
   }
-  for (size_t i = 3; row->databases == NamedDatabases::kOptionDb && keys.size() == 2 && i + 1 < argv.size(); ++i)
-    if (EqualsIgnoreCase(argv[i], "DB")) db_argument = i + 1;
-  if (db_argument != 0) return cluster::ParseNumber(argv[db_argument], keys[1].db);
-  for (size_t i = 2; row->across.needs == Needs::kSortPatterns && i + 1 < argv.size(); ++i) {
-    const bool has_pattern = EqualsIgnoreCase(argv[i], "BY") || EqualsIgnoreCase(argv[i], "GET");
-    if (has_pattern || EqualsIgnoreCase(argv[i], "STORE")) ++i;
-    if (has_pattern && argv[i].find('*') != std::string_view::npos) patterns.push_back({argv[i], i});
-  }
+  for (const size_t i : SortPatternArguments(*row, argv))
+    if (argv[i].find('*') != std::string_view::npos) patterns.push_back({argv[i], i});
   return true;
 }
 
