@@ -1,4 +1,5 @@
 #include "server/parts.h"
+#include "server/cluster/databases.h"
 
 #include "server/all_types.h"
 #include "server/cluster/cluster_shell.h"
@@ -146,7 +147,8 @@ Error Parts::StartTiering() {
                                   if (!is_loading() && !loop.stopped()) scheduler.KeepAlive();
                                 }};
   if (Error error = Tiering::Start(loop, config, keyspace, std::move(server), tiering)) return error;
-  value_waits = std::make_unique<ValueWaits>(loop, config, keyspace, commands, clients, queries, *tiering);
+  value_waits = std::make_unique<ValueWaits>(loop, config, keyspace, commands, clients, queries, *tiering,
+                                             FootprintBuilder(services));
   services.tiering = tiering.get();
   services.value_waits = value_waits.get();
   return {};
@@ -165,6 +167,8 @@ bool Parts::starts_as_replica() const {
 bool Parts::is_loading() const { return durability.loading() || replication.loading(); }
 
 bool Parts::is_shutting_down() const { return lifecycle.shutting_down(); }
+
+int Parts::DatabaseCountFor(const Session& session) const { return tessera::DatabaseCountFor(services, session); }
 
 std::string_view Parts::known_as() const {
   return replication.has_past() ? replication.replication_id() : std::string_view();

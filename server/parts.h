@@ -141,6 +141,7 @@ struct Parts : private ServerState {
   bool is_shutting_down() const override;
   std::string_view known_as() const override;
   size_t bytes_to_propagate() const override;
+  int DatabaseCountFor(const Session& session) const override;
 };
 
 }  // namespace tessera

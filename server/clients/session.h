@@ -69,6 +69,7 @@ struct Transaction {
   bool open = false;
   bool failed = false;        // a command could not be queued: EXEC answers EXECABORT
   bool watch_broken = false;  // a watched key changed: EXEC answers null
+  bool names_database = false;  // in any of the commands, as SELECT and MOVE do
   std::vector<QueuedCommand> commands;
   struct WatchedKey {
     int db;

@@ -86,6 +86,7 @@ class ClusterShell {
   void OptionsChanged();
 
   Route RouteOf(Session& session, const CommandRow& row, std::span<const std::string_view> argv);
+  const Router& router() const { return *router_; }
   // Grows whenever the owner of a slot may have changed.
   uint64_t routing_version() const { return routing_version_; }
   // By which a node of Redis 8 shows that it is one.

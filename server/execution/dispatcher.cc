@@ -387,6 +387,7 @@ void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const 
     command.argv.emplace_back(word);
   }
   session.transaction.commands.push_back(std::move(command));
+  session.transaction.names_database |= row.databases != NamedDatabases::kNone;
 }
 
 [[gnu::noinline]] void Dispatcher::LogIfLarge(const CommandContext& context, size_t reply_bytes) {

@@ -1,70 +1,106 @@
 #include "server/execution/footprint.h"
 
 #include <algorithm>
+#include <cassert>
 
+#include "cluster/base/slot.h"
 #include "protocol/number.h"
-#include "server/rows/command_table.h"
+#include "server/execution/server_state.h"
+#include "server/execution/services.h"
 
 namespace tessera {
+namespace {
 
-const Footprint& FootprintFinder::Of(const Session& session, const CommandRow& row, Argv argv) {
-  Clear();
-  const bool executes_transaction = session.transaction.open && row.has(kEndsTransaction);
-  footprint_.is_only_queued = session.transaction.open && !executes_transaction;
-  if (executes_transaction) AddTransaction(session);
-  AddCommand(session.db, row, argv);
+bool CombinesKeys(const CommandRow& row) {
+  const Needs needs = row.across.needs;
+  const bool pops_from_one_key =
+      needs == Needs::kFirstElement || needs == Needs::kLastElement || needs == Needs::kPoppedElements;
+  const bool has_one_key =
+      row.keys.size() == 1 && row.keys[0].find == KeySpec::Find::kRange && row.keys[0].last_key == 0;
+  return row.can_write() && !has_one_key && !row.is_script() && !pops_from_one_key && row.across.splitting.step == 0;
+}
+
+}  // namespace
+
+RequestFlags FindFlags(const Services& services, const Transaction* transaction, const CommandRow& row,
+                       std::span<const std::string_view> argv) {
+  RequestFlags flags;
+  flags.Add(row, row.find_flags(services, argv));
+  flags.is_transaction = transaction != nullptr && transaction->open && row.has(kEndsTransaction);
+  if (!flags.is_transaction) return flags;
+  for (const auto& [queued, words] : transaction->commands) {
+    const FlagsFinder find = queued->find_flags;
+    flags.Add(*queued, find != nullptr ? find(services, std::vector<std::string_view>(words.begin(), words.end()))
+                                       : queued->flags);
+    flags.selects_other_database |= queued->selects_database() && words[1] != "0";
+  }
+  return flags;
+}
+
+const Footprint& FootprintBuilder::Of(const Session& session, const CommandRow& row, Argv argv) {
+  const Transaction& transaction = session.transaction;
+  const bool is_exec = transaction.open && row.has(kEndsTransaction);
+  Begin().is_only_queued = transaction.open && !is_exec;
+  // A cluster takes a while to count its databases, and most requests name none.
+  const bool names_database = transaction.names_database || row.databases != NamedDatabases::kNone;
+  const int databases = names_database ? services_.server_state.DatabaseCountFor(session) : 1;
+  int db = session.db;
+  if (footprint_.is_only_queued && transaction.names_database)
+    db = FollowSelect(transaction.commands, db, databases, [](const QueuedCommand&, int) {});
+  AddCommand(db, databases, row, argv, /*has_followers=*/false);
+  if (is_exec) {
+    std::vector<std::string_view> words;
+    FollowSelect(transaction.commands, db, databases, [&](const QueuedCommand& command, int selected) {
+      words.assign(command.argv.begin(), command.argv.end());
+      AddCommand(selected, databases, *command.row, words, &command != &transaction.commands.back());
+    });
+    AddWatchedKeys(transaction);
+  }
   const bool cannot_start_again =
-      (executes_transaction && !session.spans_slots) || session.script_debugging != ScriptDebugging::kOff;
+      (is_exec && !session.spans_slots) || session.script_debugging != ScriptDebugging::kOff;
   if (session.awaits_all_locks || cannot_start_again) footprint_.script_for_all_locks = footprint_.script;
   return footprint_;
 }
 
-void FootprintFinder::Clear() {
+Footprint& FootprintBuilder::Begin() {
   constexpr size_t kKeysKeptMax = 1024;
-  if (footprint_.keys.capacity() > kKeysKeptMax) {
-    footprint_.keys = std::vector<Footprint::Key>();
-    positions_ = std::vector<KeyPosition>();
-  }
+  if (footprint_.keys.capacity() > kKeysKeptMax) footprint_.keys = std::vector<Footprint::Key>();
   footprint_.keys.clear();
-  footprint_ = {.keys = std::move(footprint_.keys)};
+  return footprint_ = {.keys = std::move(footprint_.keys)};
 }
 
-void FootprintFinder::AddTransaction(const Session& session) {
-  int db = session.db;
-  std::vector<std::string_view> argv;
-  for (const QueuedCommand& command : session.transaction.commands) {
-    argv.assign(command.argv.begin(), command.argv.end());
-    AddCommand(db, *command.row, argv);
-    if (!command.row->selects_database()) continue;
-    const int64_t selected = protocol::ParseInt64(argv[1]).value_or(-1);
-    if (selected >= 0 && selected < keyspace_.database_count()) db = static_cast<int>(selected);
-  }
-  for (const Transaction::WatchedKey& watched : session.transaction.watched)
-    footprint_.keys.push_back(
-        {Footprint::Key::Kind::kWatched, watched.db, watched.key, keyspace_.Prepare(watched.key).slot()});
-}
-
-void FootprintFinder::AddCommand(int db, const CommandRow& row, Argv argv) {
+void FootprintBuilder::AddCommand(int db, int databases, const CommandRow& row, Argv argv, bool has_followers) {
+  const RequestFlags flags = FlagsOf(services_, nullptr, row, argv);
+  footprint_.flags.Add(row, flags.of_any);
+  footprint_.may_change_keys |= flags.may_propagate && !row.has(kReadOnly);
   const KeyAccess access = row.can_write() ? KeyAccess::kWrite : KeyAccess::kRead;
-  if (row.has(kAssignsSlot)) footprint_.assigned_slot = protocol::ParseUint64(argv[2]).value_or(0) % store::kSlotCount;
+  if (row.has(kAssignsSlot))
+    footprint_.assigned_slot = protocol::ParseUint64(argv[2]).value_or(0) % cluster::kSlotCount;
   if (row.keys.empty()) {
     const bool reads_snapshot = row.uses_all_keys() && !row.is_forwarded_as(Forwarding::kScan);
     if (row.has(kWrite) || reads_snapshot) footprint_.all_keys = std::max(footprint_.all_keys, access);
     return;
   }
-  FindRoutedKeys(row, argv, positions_);
   if (row.is_script()) footprint_.script = std::max(footprint_.script, access);
-  for (const KeyPosition& position : positions_) {
-    const std::string_view name = argv[static_cast<size_t>(position.index)];
-    const uint16_t flags = position.flags != 0 ? position.flags : row.keys[0].flags;  // counted keys have none
-    footprint_.keys.push_back(
-        {.kind = row.has(kPubsub) ? Footprint::Key::Kind::kShardChannel : Footprint::Key::Kind::kData,
-         .db = db,
-         .name = name,
-         .slot = keyspace_.Prepare(name).slot(),
-         .access = access,
-         .may_lose_elements = row.has(kWrite) && (flags & kKeyDelete) != 0});
+  footprint_.combines_keys |= CombinesKeys(row);
+  for (const RequestKey& named : keys_.Find(row, argv, db, databases)) {
+    Footprint::Key& key = AddKey(named.db, named.name);
+    if (row.has(kPubsub)) key.kind = Footprint::Key::Kind::kShardChannel;
+    key.access = access;
+    key.reads_value = ReadsValue(row, named.flags, has_followers);
+    key.may_lose_elements = row.has(kWrite) && ((named.flags != 0 ? named.flags : row.keys[0].flags) & kKeyDelete) != 0;
+    key.is_in_other_database = named.db != db;
   }
+}
+
+Footprint::Key& FootprintBuilder::AddKey(int db, std::string_view name) {
+  assert(db >= 0);
+  const cluster::Slot slot = services_.in_cluster() ? cluster::SlotOf(name) : 0;
+  return footprint_.keys.emplace_back(Footprint::Key{name, db, slot});
+}
+
+void FootprintBuilder::AddWatchedKeys(const Transaction& transaction) {
+  for (const auto& [db, key] : transaction.watched) AddKey(db, key).kind = Footprint::Key::Kind::kWatched;
 }
 
 }  // namespace tessera

@@ -6,6 +6,8 @@
 
 namespace tessera {
 
+class Session;
+
 class ServerState {
  public:
   virtual ~ServerState() = default;
@@ -18,6 +20,8 @@ class ServerState {
   virtual std::string_view known_as() const = 0;
   // The memory of the data that waits for the AOF, the replicas and other servers.
   virtual size_t bytes_to_propagate() const = 0;
+  // The number of databases that the client may select. In a cluster it can be lower than that of the keyspace.
+  virtual int DatabaseCountFor(const Session& session) const = 0;
 };
 
 }  // namespace tessera

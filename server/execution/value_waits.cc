@@ -4,7 +4,6 @@
 #include <set>
 #include <utility>
 
-#include "protocol/number.h"
 #include "server/base/one_line.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
@@ -27,37 +26,21 @@ constexpr size_t kLargeRequestBytes = 16 << 10;
 // One command may read so much, or query-memory-limit if that is higher.
 constexpr size_t kNeededBytesMax = 512 << 20;
 
-// Even HDEL needs memory if its value is on disk.
-bool NeedsMemory(const Session& session, const CommandRow& row, bool reads_disk) {
-  const auto may_grow = [reads_disk](const CommandRow* command) {
-    return command->has(kDenyOom) || (command->can_write() && (reads_disk || command->is_script()));
-  };
-  if (!session.transaction.open) return may_grow(&row);
-  return row.has(kEndsTransaction) && std::ranges::any_of(session.transaction.commands, may_grow, &QueuedCommand::row);
-}
-
 Obstacle ObstacleOf(uint64_t session_id) { return {Obstacle::Reason::kValues, std::to_string(session_id)}; }
 
 }  // namespace
 
-void FindKeysWithValues(const CommandRow& row, std::span<const std::string_view> argv, bool has_followers,
-                        std::vector<KeyPosition>& keys) {
-  keys.clear();
-  const bool passes_value_on = has_followers && (row.keys.size() == 2 || row.databases == NamedDatabases::kSecond);
-  if (row.keys.empty() || row.has(kPubsub) || (row.has(kIgnoresValues) && !passes_value_on)) return;
-  FindKeys(row, argv, keys);
-  std::erase_if(keys, [](const KeyPosition& key) { return (key.flags & (kKeyOW | kKeyNotKey)) != 0; });
-}
-
 ValueWaits::ValueWaits(EventLoop& loop, const config::Config& config, store::Keyspace& keyspace,
-                       const CommandTable& commands, Clients& clients, const QueryMemory& queries, Tiering& tiering)
+                       const CommandTable& commands, Clients& clients, const QueryMemory& queries, Tiering& tiering,
+                       FootprintBuilder footprints)
     : loop_(loop),
       config_(config),
       keyspace_(keyspace),
       commands_(commands),
       clients_(clients),
       queries_(queries),
-      tiering_(tiering) {
+      tiering_(tiering),
+      footprints_(std::move(footprints)) {
   loop.AddBackgroundWork([this] {
     passed_ = Values();
     if (std::exchange(progress_seen_, tiering_.progress()) != tiering_.progress()) ReleaseReady();
@@ -78,21 +61,35 @@ void ValueWaits::Need(int db, std::string_view key) {
     needed_.push_back(entry);
 }
 
-void ValueWaits::NeedKeysOf(int db, const CommandRow& row, Argv argv, bool has_followers) {
-  FindKeysWithValues(row, argv, has_followers, positions_);
-  for (const KeyPosition& key : positions_) Need(db, argv[static_cast<size_t>(key.index)]);
+void ValueWaits::Need(const Footprint& footprint) {
+  for (const Footprint::Key& key : footprint.keys)
+    if (key.reads_value) Need(key.db, key.name);
 }
 
-void ValueWaits::NeedKeysOfTransaction(const Session& session) {
-  if (session.transaction.failed || session.transaction.watch_broken) return;
-  int db = session.db;
-  std::vector<std::string_view> argv;
-  for (const QueuedCommand& command : session.transaction.commands) {
-    argv.assign(command.argv.begin(), command.argv.end());
-    NeedKeysOf(db, *command.row, argv, &command != &session.transaction.commands.back());
-    const int64_t selected = command.row->selects_database() ? protocol::ParseInt64(argv[1]).value_or(-1) : -1;
-    if (selected >= 0 && selected < keyspace_.database_count()) db = static_cast<int>(selected);
+// The fast path for a single command.
+void ValueWaits::NeedKeysOf(int db, const CommandRow& row, Argv argv) {
+  if (row.keys.empty() || row.has(kIgnoresValues)) return;
+  FindKeys(row, argv, positions_);
+  for (const KeyPosition& key : positions_)
+    if (ReadsValue(row, key.flags, /*has_followers=*/false)) Need(db, argv[static_cast<size_t>(key.index)]);
+}
+
+bool ValueWaits::FindNeeds(const Session& session, const CommandRow& row, Argv argv) {
+  const Transaction& transaction = session.transaction;
+  uint64_t flags = row.flags;
+  bool has_writing_script = row.is_script() && row.can_write();
+  if (!transaction.open) {
+    NeedKeysOf(session.db, row, argv);
+  } else if (row.has(kEndsTransaction)) {
+    const Footprint& footprint = footprints_.Of(session, row, argv);
+    if (!transaction.failed && !transaction.watch_broken) Need(footprint);
+    flags = footprint.flags.of_definitions;
+    has_writing_script = footprint.script == KeyAccess::kWrite;
+  } else {
+    return false;
   }
+  // Even HDEL needs memory if its value is on disk.
+  return (flags & kDenyOom) != 0 || has_writing_script || ((flags & (kWrite | kMayReplicate)) != 0 && !needed_.empty());
 }
 
 size_t ValueWaits::NeededBytes() const {
@@ -172,13 +169,7 @@ std::string_view ValueWaits::ReadNow(int db, const CommandRow& row, Argv argv, V
 // ---- waiting
 
 ValueWaits::Verdict ValueWaits::Judge(Session& session, const CommandRow& row, Argv argv, Error& refusal) {
-  if (!session.transaction.open) {
-    NeedKeysOf(session.db, row, argv);
-  } else if (row.has(kEndsTransaction)) {
-    NeedKeysOfTransaction(session);
-  }
-  const Tiering::Writes writes =
-      NeedsMemory(session, row, !needed_.empty()) ? tiering_.writes() : Tiering::Writes::kRun;
+  const Tiering::Writes writes = FindNeeds(session, row, argv) ? tiering_.writes() : Tiering::Writes::kRun;
   Verdict verdict = Verdict::kRefuse;
   if (writes == Tiering::Writes::kFail) {
     refusal = Tiering::kFailedWriteError;

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "protocol/error.h"
+#include "server/execution/footprint.h"
 #include "server/execution/gatekeeper.h"
 #include "server/store/disk_value.h"
 #include "server/store/keyspace.h"
@@ -28,11 +29,6 @@ class EventLoop;
 class QueryMemory;
 class Tiering;
 
-// The keys whose values a command may read. DEL, TTL and a plain SET have none. RENAME and its kin have their
-// source only if other commands of a transaction follow, which could use the value under its new name.
-void FindKeysWithValues(const CommandRow& row, std::span<const std::string_view> argv, bool has_followers,
-                        std::vector<KeyPosition>& keys);
-
 class ValueWaits {
  public:
   using Argv = std::span<const std::string_view>;
@@ -40,11 +36,11 @@ class ValueWaits {
   using Values = std::vector<store::DiskValue>;
 
   ValueWaits(EventLoop& loop, const config::Config& config, store::Keyspace& keyspace, const CommandTable& commands,
-             Clients& clients, const QueryMemory& queries, Tiering& tiering);
+             Clients& clients, const QueryMemory& queries, Tiering& tiering, FootprintBuilder footprints);
   ValueWaits(const ValueWaits&) = delete;
 
-  // Adds a key that the request of the next Judge needs, although it is not among its key arguments.
-  void Need(int db, std::string_view key);
+  // Adds the values that the request of the next Judge reads, although their keys are not among its key arguments.
+  void Need(const Footprint& footprint);
   // The last of the gates. With kHoldBack, the session's link is resumed later.
   Verdict Judge(Session& session, const CommandRow& row, Argv argv, Error& refusal);
   // The same for a command of a primary, or of the source of a migration.
@@ -68,8 +64,10 @@ class ValueWaits {
     int idle_ticks = 0;  // since it was released
   };
 
-  void NeedKeysOf(int db, const CommandRow& row, Argv argv, bool has_followers = false);
-  void NeedKeysOfTransaction(const Session& session);
+  void Need(int db, std::string_view key);
+  void NeedKeysOf(int db, const CommandRow& row, Argv argv);
+  // Returns whether the request may need more memory.
+  bool FindNeeds(const Session& session, const CommandRow& row, Argv argv);
   bool LimitNeeds(const Session& session, const CommandRow& row);
   Values StartReads();
   std::string_view FirstError(const Values& values);
@@ -89,6 +87,7 @@ class ValueWaits {
   Clients& clients_;
   const QueryMemory& queries_;
   Tiering& tiering_;
+  FootprintBuilder footprints_;
 
   std::vector<store::EntryRef> needed_;  // of the request at hand; all are on disk
   std::vector<KeyPosition> positions_;

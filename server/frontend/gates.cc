@@ -53,24 +53,11 @@ bool HasOverlongElement(const CommandRow& row, std::span<const std::string_view>
   }
 }
 
-// The command's flags for these arguments. Scripts declare their own.
-uint64_t FlagsOf(const Services& services, const CommandRow& row, std::span<const std::string_view> argv) {
-  return row.find_flags == nullptr ? row.flags : row.find_flags(services, argv);
-}
-[[gnu::noinline]] uint64_t FlagsOf(const Services& services, const CommandRow& row,
-                                   const std::vector<std::string>& queued) {
-  if (row.find_flags == nullptr) return row.flags;
-  return row.find_flags(services, std::vector<std::string_view>(queued.begin(), queued.end()));
-}
-
-// See replication/redirect.h. EXEC has the flags of its queued commands.
+// See replication/redirect.h.
 [[gnu::noinline]] bool IsForPrimary(const Services& services, const Session& session, const CommandRow& row,
                                     std::span<const std::string_view> argv) {
-  uint64_t flags = row.flags | FlagsOf(services, row, argv);
-  if (row.has(kEndsTransaction))
-    for (const QueuedCommand& command : session.transaction.commands)
-      flags |= command.row->flags | FlagsOf(services, *command.row, command.argv);
-  return NeedsPrimary(session, flags);
+  const RequestFlags flags = FlagsOf(services, &session.transaction, row, argv);
+  return NeedsPrimary(session, flags.of_any | flags.of_definitions);
 }
 
 // The part of the client's buffered input that is this command and its transaction. Pipelined reads may follow it.
@@ -123,11 +110,10 @@ bool MayRefuseWrites(const Services& services) {
 constexpr const char* kCatchingUp = "LOADING This node is catching up with the shared settings";
 constexpr const char* kNoKeysForReplicas = "ERR Replica can't interact with the keyspace";
 
-// If that SELECT failed, the rest of the transaction would run in database 0.
-bool SelectsOtherDatabase(const Transaction& transaction) {
-  return std::ranges::any_of(transaction.commands, [](const QueuedCommand& command) {
-    return command.row->selects_database() && command.argv[1] != "0";
-  });
+// If a SELECT failed, the rest of its transaction would run in database 0.
+bool MayWriteOtherDatabase(const Session& session, const RequestFlags& flags) {
+  if (session.db != 0) return flags.is_transaction || flags.has(kWrite | kMayReplicate);
+  return flags.selects_other_database && session.sees_one_server();
 }
 
 }  // namespace
@@ -158,9 +144,11 @@ bool SelectsOtherDatabase(const Transaction& transaction) {
                                                     Error& refusal) {
   if (session.via_proxy_port) return Verdict::kPass;
   ValueWaits& waits = *services_.value_waits;
-  if (row.has(kCarriesCommands) && session.is_forwarded())
-    transactions::ForEachValue(services_.commands, argv.back(), services_.keyspace.database_count(),
-                               [&waits](int db, std::string_view key) { waits.Need(db, key); });
+  if (row.has(kCarriesCommands) && session.is_forwarded()) {
+    const Footprint& footprint = footprints_.Begin();
+    transactions::AddValuesOfWork(services_, argv.back(), footprints_);
+    waits.Need(footprint);
+  }
   return waits.Judge(session, row, argv, refusal);
 }
 
@@ -186,29 +174,13 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
     if (Error redirection = Redirection(session, row, argv)) return redirection;
   if (services_.scripts.running().busy() && !row.has(kAllowBusy))
     return std::string(services_.scripts.running().BusyText());
-  const uint64_t flags = FlagsOf(services_, row, argv);
-  // EXEC is checked with the flags of its queued commands.
-  const bool exec = row.has(kEndsTransaction) && session.transaction.open && !session.transaction.failed;
-  const auto queued = [&](uint64_t flag) {
-    return exec &&
-           std::any_of(session.transaction.commands.begin(), session.transaction.commands.end(),
-                       [&](const QueuedCommand& c) { return (FlagsOf(services_, *c.row, c.argv) & flag) != 0; });
-  };
-  const auto lacks = [&](uint64_t flag) {
-    return (flags & flag) == 0 || (exec && std::any_of(session.transaction.commands.begin(),
-                                                       session.transaction.commands.end(), [&](const QueuedCommand& c) {
-                                                         return (FlagsOf(services_, *c.row, c.argv) & flag) == 0;
-                                                       }));
-  };
-  const bool writes = (flags & kWrite) != 0 || queued(kWrite);
-  const bool may_write_other_database =
-      session.db != 0 ? exec || (flags & (kWrite | kMayReplicate)) != 0
-                      : exec && session.sees_one_server() && SelectsOtherDatabase(session.transaction);
-  if (may_write_other_database && services_.cluster != nullptr)
+  const RequestFlags flags = FlagsOf(services_, session.transaction.failed ? nullptr : &session.transaction, row, argv);
+  const bool writes = flags.has(kWrite);
+  if (MayWriteOtherDatabase(session, flags) && services_.cluster != nullptr)
     if (Error refusal = services_.cluster->databases().WriteRefusal()) return refusal;
   // Every command evicts first. If memory is still full, only commands that need more are refused, including queuing.
   if (services_.eviction.limit() != 0 && IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
-      ((flags & kDenyOom) != 0 || queued(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
+      (flags.has(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
     return std::string(kOutOfMemoryRefusal);
   if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
     if (MayRefuseWrites(services_)) [[unlikely]]
@@ -219,11 +191,10 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   if (static_cast<size_t>(config.proto_max_bulk_len) > store::kPackedStringBytesMax && HasOverlongElement(row, argv))
     return "ERR Elements of more than 2 GiB cannot be stored";
   if (OnlyListens(session, row)) return SubscriberRefusal(services_.commands, row);
-  if (IsStale() && lacks(kStale))
+  if (IsStale() && (flags.of_all & kStale) == 0)
     return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
-  if ((services_.durability.loading() || services_.replication.loading()) && lacks(kLoading)) {
-    const bool uses_old_dataset =
-        services_.replication.loads_aside() && !row.has(kNoAsyncLoading) && !queued(kNoAsyncLoading);
+  if ((services_.durability.loading() || services_.replication.loading()) && (flags.of_all & kLoading) == 0) {
+    const bool uses_old_dataset = services_.replication.loads_aside() && (flags.of_definitions & kNoAsyncLoading) == 0;
     if (!uses_old_dataset) return "LOADING Redis is loading the dataset in memory";
   }
   if (services_.bus != nullptr && services_.bus->catching_up() && session.kind == SessionKind::kNormal &&
@@ -330,11 +301,8 @@ bool Gates::AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv
 // Whether a client's request would write to this node now, and not only be queued or forwarded.
 [[gnu::noinline]] bool Gates::RunsWrite(const Session& session, const CommandRow& row, Argv argv) const {
   if (session.kind != SessionKind::kNormal || session.via_proxy_port) return false;
-  if (!session.transaction.open) return (FlagsOf(services_, row, argv) & kWrite) != 0;
-  return row.has(kEndsTransaction) &&
-         std::ranges::any_of(session.transaction.commands, [this](const QueuedCommand& command) {
-           return (FlagsOf(services_, *command.row, command.argv) & kWrite) != 0;
-         });
+  const RequestFlags flags = FlagsOf(services_, &session.transaction, row, argv);
+  return flags.has(kWrite) && (flags.is_transaction || !session.transaction.open);
 }
 
 [[gnu::noinline]] Gates::Verdict Gates::JudgeUnsaved(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
@@ -407,14 +375,7 @@ bool Gates::IsPaused(const Session& session, const CommandRow& row, std::span<co
                      int64_t now_ms) const {
   if (!services_.clients.any_pause() || session.kind != SessionKind::kNormal || row.has(kWhilePaused)) return false;
   if (services_.clients.all_paused(now_ms)) return true;
-  if (!services_.clients.writes_paused(now_ms)) return false;
-  const auto may_write = [this](const CommandRow& command, const auto& arguments) {
-    return command.can_write() && (FlagsOf(services_, command, arguments) & (kWrite | kMayReplicate)) != 0;
-  };
-  if (may_write(row, argv)) return true;
-  return row.has(kEndsTransaction) && session.transaction.open &&
-         std::any_of(session.transaction.commands.begin(), session.transaction.commands.end(),
-                     [&](const QueuedCommand& c) { return may_write(*c.row, c.argv); });
+  return services_.clients.writes_paused(now_ms) && FlagsOf(services_, &session.transaction, row, argv).may_propagate;
 }
 
 }  // namespace tessera

@@ -63,7 +63,7 @@ class Gates final : public Gatekeeper {
 
   Services& services_;
   const copy::TargetState copy_;
-  FootprintFinder footprints_{services_.keyspace};
+  FootprintBuilder footprints_{services_};
   bool was_full_ = false;  // at the last eviction
 };
 

@@ -485,7 +485,9 @@ void ForwardedSession::Queue(Argv argv) {
   // This node may be older than the entry node, or have renamed the command.
   const CommandRow* row = FindExecutable(services_.commands, argv);
   transaction.failed |= row == nullptr;
-  if (row != nullptr) transaction.commands.push_back({row, {argv.begin(), argv.end()}});
+  if (row == nullptr) return;
+  transaction.commands.push_back({row, {argv.begin(), argv.end()}});
+  transaction.names_database |= row->databases != NamedDatabases::kNone;
 }
 
 void ForwardedSession::SubmitReply(size_t bytes, uint64_t position) {

@@ -57,8 +57,8 @@ TEST(Footprint, OfExecHasTheQueuedCommandsAndTheWatches) {
   for (const char* line : {"WATCH w", "MULTI", "GET r", "SELECT 2", "LMPOP 1 q LEFT", "DBSIZE", "EVAL x 0"})
     server(line);
   const std::string_view exec[] = {"EXEC"};
-  FootprintFinder finder(server.keyspace);
-  const Footprint& footprint = finder.Of(server.session, *server.commands.Find(exec).row, exec);
+  FootprintBuilder builder(server.services);
+  const Footprint& footprint = builder.Of(server.session, *server.commands.Find(exec).row, exec);
   ASSERT_EQ(footprint.keys.size(), 3u);
   const Footprint::Key &read = footprint.keys[0], &popped = footprint.keys[1], &watched = footprint.keys[2];
   EXPECT_TRUE(read.name == "r" && read.db == 0 && read.access == KeyAccess::kRead && !read.may_lose_elements);

@@ -4,7 +4,6 @@
 
 #include <span>
 #include <string_view>
-#include <vector>
 
 #include "cluster/core.h"
 #include "server/clients/session.h"
@@ -27,27 +26,30 @@ class Router {
   void Refresh(const cluster::Core& core);
   // EXEC is routed by the commands that its session has queued.
   Route RouteOf(Session& session, const CommandRow& row, Argv argv);
+  // What the route of a footprint depends on besides its keys.
+  struct Sender {
+    bool asking = false, readonly = false;  // after ASKING; after READONLY
+    bool routes_watches = false;            // a watched key that has left this node could change unnoticed
+    bool has_left_database = false;         // a script has selected another database than its caller's
+  };
+  Route RouteOf(const Footprint& footprint, const Sender& sender) const;
   // For a blocked client, whose key may have moved.
   Route RouteOfWaiting(const Session& session, const CommandRow& row, std::string_view key) const;
 
  private:
-  struct Query;
+  struct SlotKeys;
 
   Route RouteSlowly(Session& session, const CommandRow& row, Argv argv);
   // For a forwarded request with keys of several slots.
-  bool ServesAllSlotsOf(const Session& session, const CommandRow& row, Argv argv);
-  // Anything but kServe ends the request.
-  Route::Kind AddKeys(Query& query, const CommandRow& row, Argv argv);
-  Route::Kind AddWatchedKeys(Query& query, const Session& session);
-  void SelectIn(Query& query, std::string_view index) const;
-  Route Judge(const Query& query, const Session& session) const;
+  bool ServesAllSlotsOf(const Footprint& footprint);
+  void AddKey(const Footprint::Key& key, SlotKeys& keys) const;
+  Route Judge(const Footprint& footprint, const SlotKeys& keys, const Sender& sender) const;
 
   Services& services_;
   const StaleCopies& stale_copies_;
   const cluster::Core* core_ = nullptr;
   cluster::SlotSet settled_;  // this node's slots that do not move, while the cluster is ok
-  std::vector<KeyPosition> key_scratch_;
-  FootprintFinder footprints_{services_.keyspace};
+  FootprintBuilder footprints_{services_};
 };
 
 inline bool NeedsRouting(const Session& session, const CommandRow& row) {

@@ -1,5 +1,6 @@
 #include "server/cluster/transactions/admission.h"
 #include "server/cluster/database_swap.h"
+#include "server/cluster/routing/router.h"
 
 #include <algorithm>
 #include <map>
@@ -33,37 +34,31 @@ bool IsStable(const cluster::Core& core, cluster::Slot slot) {
 // The keys of a slot that migrates key by key must all be on this node, as for a command of one slot.
 Error RouteMovingSlot(CommandContext& ctx, const Lock& lock, std::string_view work, cluster::Slot slot) {
   Services& services = ctx.services;
-  Session probe(0);
-  probe.transaction.open = true;
-  const auto queue = [&](std::string_view name, std::string argument) {
-    probe.transaction.commands.push_back(
-        {services.commands.FindInLog({&name, 1}).row, {std::string(name), std::move(argument)}});
-  };
-  const auto add = [&](int db, std::string_view key) {
-    if (cluster::SlotOf(key) != slot) return;
-    queue("SELECT", std::to_string(db));
-    queue(lock.mode == Mode::kWrite ? "DEL" : "EXISTS", std::string(key));
-  };
-  std::vector<KeyPosition> keys;
-  bool uses_all_keys = false;
-  ForEachItem(work, ctx.keyspace.database_count(), [&](Item item, int db, Argv argv) {
-    probe.asking |= item == Item::kAsking && protocol::ParseUint64(argv[0]) == slot;
-    if (item == Item::kFetch || item == Item::kKey) add(db, argv[0]);
-    if (item == Item::kWatched)
-      for (const auto& watched : ctx.session.transaction.watched) add(watched.db, watched.key);
-    const CommandRow* row = item == Item::kRun || item == Item::kPermit
-                                ? ExecutableRow(services.commands.FindInLog(argv), argv.size())
-                                : nullptr;
-    uses_all_keys |= row != nullptr && row->uses_all_keys();
-    if (row != nullptr && !row->has(kPubsub) && FindRoutedKeys(*row, argv, keys))
-      for (const KeyPosition& key : keys) add(db, argv[static_cast<size_t>(key.index)]);
+  const int databases = ctx.keyspace.database_count();
+  FootprintBuilder builder(services);
+  const Footprint& of_work = builder.Begin();
+  bool asking = false, uses_all_keys = false;
+  ForEachItem(work, databases, [&](Item item, int db, Argv argv) {
+    asking |= item == Item::kAsking && protocol::ParseUint64(argv[0]) == slot;
+    if (item == Item::kFetch || item == Item::kKey) builder.AddKey(db, argv[0]);
+    if (item == Item::kWatched) builder.AddWatchedKeys(ctx.session.transaction);
+    if (item != Item::kRun && item != Item::kPermit) return true;
+    if (const CommandRow* row = ExecutableRow(services.commands.FindInLog(argv), argv.size())) {
+      uses_all_keys |= row->uses_all_keys();
+      builder.AddCommand(db, databases, *row, argv, /*has_followers=*/true);
+    }
     return true;
   });
-  const std::string_view exec[] = {"EXEC"};
-  const CommandRow& exec_row = *services.commands.FindInLog(exec).row;
-  if (uses_all_keys || services.migrator.ObstacleTo(FootprintFinder(ctx.keyspace).Of(probe, exec_row, exec)))
-    return "TRYAGAIN A key is being migrated";
-  return ReplyFor(services.cluster->core(), services.cluster->RouteOf(probe, exec_row, exec), ctx.session);
+  // Later steps under the lock may use each key in any way that the lock allows.
+  const bool writes = lock.mode == Mode::kWrite;
+  Footprint footprint = {.flags = {.of_any = writes ? kWrite : kReadOnly}, .may_change_keys = writes};
+  for (const Footprint::Key& key : of_work.keys)
+    if (key.slot == slot && key.kind != Footprint::Key::Kind::kShardChannel)
+      footprint.keys.push_back(
+          {key.name, key.db, slot, Footprint::Key::Kind::kData, writes ? KeyAccess::kWrite : KeyAccess::kRead});
+  if (uses_all_keys || services.migrator.ObstacleTo(footprint)) return "TRYAGAIN A key is being migrated";
+  const Route route = services.cluster->router().RouteOf(footprint, {.asking = asking});
+  return ReplyFor(services.cluster->core(), route, ctx.session);
 }
 
 Error RouteSlots(CommandContext& ctx, const Lock& lock, std::string_view work, bool was_routed) {
@@ -132,11 +127,13 @@ Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_
 
 // The commit cannot fail, so it must not depend on the disk.
 Error PinValues(Services& services, std::string_view work) {
-  std::string_view error;
-  ForEachValue(services.commands, work, services.keyspace.database_count(), [&](int db, std::string_view key) {
-    if (error.empty()) error = services.tiering->Pin(db, key);
-  });
-  return std::string(error);
+  FootprintBuilder builder(services);
+  const Footprint& footprint = builder.Begin();
+  AddValuesOfWork(services, work, builder);
+  for (const Footprint::Key& key : footprint.keys)
+    if (const std::string_view error = key.reads_value ? services.tiering->Pin(key.db, key.name) : ""; !error.empty())
+      return std::string(error);
+  return {};
 }
 
 }  // namespace

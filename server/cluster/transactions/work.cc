@@ -7,7 +7,6 @@
 #include "protocol/raw_reply.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"
-#include "server/execution/value_waits.h"
 #include "server/rows/command_table.h"
 #include "server/store/compressed_values.h"
 #include "server/store/set_object.h"
@@ -118,20 +117,17 @@ bool ForEachItem(std::string_view work, int databases, const std::function<bool(
   return work.empty();
 }
 
-void ForEachValue(const CommandTable& commands, std::string_view work, int databases,
-                  const std::function<void(int db, std::string_view key)>& visit) {
-  std::vector<KeyPosition> keys;
-  const auto visit_item = [&](Item item, int db, Argv argv) {
-    if (item == Item::kFetch) visit(db, argv[0]);
-    const bool is_command = item == Item::kRun || item == Item::kEffect;
-    if (const CommandRow* row = is_command ? ExecutableRow(commands.FindInLog(argv), argv.size()) : nullptr) {
-      FindKeysWithValues(*row, argv, /*has_followers=*/true, keys);
-      for (const KeyPosition& key : keys) visit(db, argv[static_cast<size_t>(key.index)]);
-    }
+void AddValuesOfWork(const Services& services, std::string_view work, FootprintBuilder& builder) {
+  const int databases = services.keyspace.database_count();
+  const auto add = [&](Item item, int db, Argv argv) {
+    if (item == Item::kFetch) builder.AddKey(db, argv[0]).reads_value = true;
+    if (item != Item::kRun && item != Item::kEffect) return true;
+    if (const CommandRow* row = ExecutableRow(services.commands.FindInLog(argv), argv.size()))
+      builder.AddCommand(db, databases, *row, argv, /*has_followers=*/true);
     return true;
   };
   ForEachItem(work, databases, [&](Item item, int db, Argv argv) {
-    return item == Item::kPreview ? ForEachItem(argv[0], databases, visit_item) : visit_item(item, db, argv);
+    return item == Item::kPreview ? ForEachItem(argv[0], databases, add) : add(item, db, argv);
   });
 }
 

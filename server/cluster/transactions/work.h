@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server/execution/context.h"
+#include "server/execution/footprint.h"
 #include "server/rows/request_keys.h"
 
 namespace tessera::transactions {
@@ -42,9 +43,8 @@ inline void AppendItem(std::string& work, Item item, int db, std::initializer_li
 // Every item has at least one argument. Stops and returns false at a malformed one, or when `visit` returns false.
 bool ForEachItem(std::string_view work, int databases, const std::function<bool(Item, int db, Argv)>& visit);
 
-// Visits the keys whose values the work may read.
-void ForEachValue(const CommandTable& commands, std::string_view work, int databases,
-                  const std::function<void(int db, std::string_view key)>& visit);
+// Adds the keys whose values the work may read.
+void AddValuesOfWork(const Services& services, std::string_view work, FootprintBuilder& builder);
 
 // The time at which an effect runs. A key or an element may be in its last millisecond, in which PEXPIREAT would delete
 // it.

@@ -1,4 +1,5 @@
 #include "server/proxy/cross_slot/plan.h"
+#include "server/execution/footprint.h"
 
 #include <algorithm>
 
@@ -56,8 +57,9 @@ void AppendReplies(std::string_view bytes, Words& replies) {
 Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
     : small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
   commands.reserve(queued_.size());
-  for (const auto& [row, argv] : queued_) {
-    Command& command = commands.emplace_back(Command{row, db, {argv.begin(), argv.end()}});
+  FollowSelect(queued_, db, databases, [&](const QueuedCommand& next, int selected) {
+    const auto& [row, argv] = next;
+    Command& command = commands.emplace_back(Command{row, selected, {argv.begin(), argv.end()}});
     for (const RequestKey& key : command.keys(databases)) command.slots.push_back(cluster::SlotOf(key.name));
     const bool only_sorts = row->across.needs == Needs::kSortPatterns && command.slots.size() == 1;
     if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
@@ -75,8 +77,7 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
     uses_copies |= command.on_copies;
     has_script |= command.is_script();
     may_need_other_keys |= MayNeedOtherKeys(command);
-    if (row->selects_database()) db = DatabaseIn(argv[1], databases, db);
-  }
+  });
   SortUnique(slots);
   if (!uses_copies) return;
   ChooseCopies();
