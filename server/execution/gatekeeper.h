@@ -30,11 +30,19 @@ class Gatekeeper {
   // The reply of the first gate that refuses. The cluster's replies have the code kNotServedHere or kKeyIsMoving.
   virtual Error Refusal(Session& session, const CommandRow& row, Argv argv) = 0;
 
-  // Why nothing may be written now: the disk, the replicas, or that this is one.
-  virtual Error WriteRefusal() const = 0;
+  // What a write needs. Clients, scripts and the work of a transaction across shards all ask WriteRefusal.
+  struct Write {
+    bool changes_data = true;  // which depends on the disk, the replicas and the role of this node
+    bool needs_memory = false;
+    bool uses_other_database = false;  // than 0
+    const CommandRow* row = nullptr;   // some commands are allowed where other writes are not
+    bool is_of_copy = false;           // or of a migration; the read-only target of a copy accepts it
+  };
+  // It evicts nothing, and uses the result of the last IsFull.
+  virtual Error WriteRefusal(const Write& write) const = 0;
   // A replica that has lost its primary, and is not to answer then.
   virtual bool IsStale() const = 0;
-  // No memory is left, and none can be made free.
+  // Evicts keys if necessary. Returns true if the memory is still full.
   virtual bool IsFull() = 0;
   // Only in a cluster.
   virtual Route RouteOf(Session& session, const CommandRow& row, Argv argv) = 0;

@@ -176,18 +176,18 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
     return std::string(services_.scripts.running().BusyText());
   const RequestFlags flags = FlagsOf(services_, session.transaction.failed ? nullptr : &session.transaction, row, argv);
   const bool writes = flags.has(kWrite);
-  if (MayWriteOtherDatabase(session, flags) && services_.cluster != nullptr)
-    if (Error refusal = services_.cluster->databases().WriteRefusal()) return refusal;
+  const bool is_client = session.kind == SessionKind::kNormal;
   // Every command evicts first. If memory is still full, only commands that need more are refused, including queuing.
-  if (services_.eviction.limit() != 0 && IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
-      (flags.has(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl))))
-    return std::string(kOutOfMemoryRefusal);
-  if (session.kind == SessionKind::kNormal && (writes || row.has(kNeedsDisk))) {
-    if (MayRefuseWrites(services_)) [[unlikely]]
-      if (Error refusal = writes ? RefusalOfAnyWrite(&row) : Error(services_.durability.WriteRefusal())) return refusal;
-    if (writes && copy_.mode() == copy::kReadOnlyMode && !IsOfCopyOrMigration(session, row))
-      return copy::kReadOnlyError;
+  const bool lacks_memory = services_.eviction.limit() != 0 && IsFullFor(writes ? BufferedBytesOf(session, argv) : 0) &&
+                            (flags.has(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl)));
+  const bool uses_other_database = MayWriteOtherDatabase(session, flags);
+  if (writes || lacks_memory || uses_other_database) {
+    const bool is_of_copy = copy_.mode() == copy::kReadOnlyMode && IsOfCopyOrMigration(session, row);
+    if (Error refusal = WriteRefusal({writes && is_client, lacks_memory, uses_other_database, &row, is_of_copy}))
+      return refusal;
   }
+  if (row.has(kNeedsDisk) && is_client)
+    if (Error refusal = services_.durability.WriteRefusal()) return refusal;
   if (static_cast<size_t>(config.proto_max_bulk_len) > store::kPackedStringBytesMax && HasOverlongElement(row, argv))
     return "ERR Elements of more than 2 GiB cannot be stored";
   if (OnlyListens(session, row)) return SubscriberRefusal(services_.commands, row);
@@ -212,8 +212,14 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
   return {};
 }
 
-Error Gates::WriteRefusal() const {
-  return copy_.mode() == copy::kReadOnlyMode ? copy::kReadOnlyError : RefusalOfAnyWrite();
+Error Gates::WriteRefusal(const Write& write) const {
+  if (write.uses_other_database && services_.cluster != nullptr)
+    if (Error refusal = services_.cluster->databases().WriteRefusal()) return refusal;
+  if (write.needs_memory && was_full_) return std::string(kOutOfMemoryRefusal);
+  if (!write.changes_data) return {};
+  if (MayRefuseWrites(services_)) [[unlikely]]
+    if (Error refusal = RefusalOfAnyWrite(write.row)) return refusal;
+  return copy_.mode() == copy::kReadOnlyMode && !write.is_of_copy ? copy::kReadOnlyError : Error();
 }
 
 // A new reason also belongs in MayRefuseWrites.
@@ -249,7 +255,7 @@ bool Gates::IsFull() {
 }
 
 bool Gates::IsFullFor(size_t request_bytes) {
-  if (services_.eviction.limit() == 0) return false;
+  if (services_.eviction.limit() == 0) return was_full_ = false;
   // An undo log would keep the evicted values in memory. The gates have evicted before it began.
   if (services_.unit.tentative_run() == nullptr)
     was_full_ = services_.eviction.MakeRoom(request_bytes) == Eviction::Result::kFull;
@@ -361,12 +367,11 @@ bool Gates::HoldImportBack(Session& source, int64_t now_us) {
 }
 
 std::string Gates::ImportRefusal(Session& source, const CommandRow& row, Argv argv) {
-  const bool full = IsFullFor(BufferedBytesOf(source, argv));  // first, because it may end the import
+  IsFullFor(BufferedBytesOf(source, argv));  // first, because it may end the import
   std::string refusal = services_.cluster->imports().Admit(source, row, argv);
   if (refusal.empty())
     refusal = services_.permissions.Refusal(source, row, argv, source.db, Permissions::Context::kNone);
-  if (!refusal.empty()) return refusal;
-  return full ? std::string(kOutOfMemoryRefusal) : RefusalOfAnyWrite().text();
+  return !refusal.empty() ? refusal : WriteRefusal({.needs_memory = true, .is_of_copy = true}).text();
 }
 
 void Gates::EndImport(Session& session, std::string_view why) { services_.cluster->imports().Fail(session, why); }

@@ -25,7 +25,7 @@ class Gates final : public Gatekeeper {
   Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) override;
   bool PassesAgain(Session& session, const CommandRow& row, Argv argv) override;
   Error Refusal(Session& session, const CommandRow& row, Argv argv) override;
-  Error WriteRefusal() const override;
+  Error WriteRefusal(const Write& write) const override;
   bool IsStale() const override;
   bool IsFull() override;
   Route RouteOf(Session& session, const CommandRow& row, Argv argv) override;
@@ -58,8 +58,8 @@ class Gates final : public Gatekeeper {
   // Buffered input is not counted as used memory, except for the `request_bytes` of a command that may store them.
   bool IsFullFor(size_t request_bytes);
 
-  // WriteRefusal, except for the read-only mode of a copy.
-  Error RefusalOfAnyWrite(const CommandRow* row = nullptr) const;
+  // The disk, the replicas and the role of this node.
+  Error RefusalOfAnyWrite(const CommandRow* row) const;
 
   Services& services_;
   const copy::TargetState copy_;

@@ -141,7 +141,7 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   may_redirect_ = keys == 0 && ctx.session.is_forwarded() && ctx.session.transaction.running == 0;
   const bool may_be_void = may_redirect_ || services_.unit.tentative_run() != nullptr;
   const auto before_reply = may_be_void ? ctx.session.out.End() : protocol::OutputBuffer::Mark();
-  was_full_ = !read_only_ && trial_ == nullptr && services_.dispatcher.gates().IsFull();
+  if (!read_only_ && trial_ == nullptr) services_.dispatcher.gates().IsFull();  // its first write uses the result
   slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
   StandForCaller();
@@ -264,15 +264,17 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
     if (IsOutOfReach(row, argv)) return Redirect(kCrossShardError);
     // A new primary may not accept writes yet. The entry node then waits, as it does for a plain write.
     if (caller_->spans_slots && !wrote_ && row.has(kWrite))
-      if (const Error refusal = gates.WriteRefusal(); refusal.code() == ErrorCode::kNotServedHere)
+      if (const Error refusal = gates.WriteRefusal({}); refusal.code() == ErrorCode::kNotServedHere)
         return Redirect(refusal.text());
     if (CannotBeUndone(row)) tentative->End();
   }
   // A script that has already written is allowed to finish.
   if (!wrote_ && row.has(kWrite)) {
-    if (caller_->kind == SessionKind::kNormal)
-      if (const Error refusal = gates.WriteRefusal()) return refusal.text();
-    if (was_full_ && row.has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0) return std::string(kOutOfMemoryRefusal);
+    // As in Redis, a script gets OOM only if nothing else refuses the write.
+    Error refusal = gates.WriteRefusal({.changes_data = caller_->kind == SessionKind::kNormal});
+    if (!refusal && row.has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0)
+      refusal = gates.WriteRefusal({.changes_data = false, .needs_memory = true});
+    if (refusal) return refusal.text();
   }
   if (!services_.in_cluster() || caller_->kind != SessionKind::kNormal) return {};
   const bool is_routed = caller_->spans_slots && services_.unit.tentative_run() != nullptr;

@@ -39,8 +39,7 @@ struct ScriptState {
   bool read_only_ = false;
   bool wrote_ = false;
   bool may_redirect_ = false;
-  bool was_full_ = false;  // there was no memory when it began
-  int slot_ = -1;          // of its keys, in a cluster
+  int slot_ = -1;  // of its keys, in a cluster
   int64_t wall_ms_ = 0, time_us_ = 0;
   std::optional<scripting::Rand48> own_random_;  // in place of the node's
 };

@@ -89,7 +89,7 @@ Error WriteRefusalOf(Services& services) {
   if (!AllReplicasFollowAcrossSlots(services))
     return "CROSSSLOT Keys in request don't hash to the same slot, and a replica does not support transactions "
            "across slots";
-  return services.dispatcher.gates().WriteRefusal();
+  return services.dispatcher.gates().WriteRefusal({});
 }
 
 Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_exceed_memory) {
@@ -112,8 +112,6 @@ Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_
   if (row->databases != NamedDatabases::kNone)
     for (const RequestKey& key : RequestKeys(*row, argv, db, ctx.keyspace.database_count()))
       uses_other_database |= key.db != 0;
-  if (uses_other_database && row->can_write())
-    if (Error error = services.cluster->databases().WriteRefusal()) return error;
   if (item != Item::kEffect)
     if (Error error = services.permissions.Refusal(session, *row, argv, db, Permissions::Context::kTransaction))
       return error;
@@ -122,7 +120,10 @@ Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_
   const bool needs_memory = row->has(kDenyOom) && !may_exceed_memory;
   if (needs_memory && services.tiering != nullptr && services.tiering->writes() == Tiering::Writes::kFail)
     return Tiering::kFailedWriteError;
-  return needs_memory && services.dispatcher.gates().IsFull() ? Error(std::string(kOutOfMemoryRefusal)) : Error();
+  Gatekeeper& gates = services.dispatcher.gates();
+  return gates.WriteRefusal({.changes_data = false,  // Admit has checked that for the whole work
+                             .needs_memory = needs_memory && gates.IsFull(),
+                             .uses_other_database = uses_other_database && row->can_write()});
 }
 
 // The commit cannot fail, so it must not depend on the disk.

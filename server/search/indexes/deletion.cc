@@ -94,7 +94,7 @@ Error DeletionRefusal(CommandContext& ctx, const LiveIndex& live) {
   if (ctx.session.kind != SessionKind::kNormal || (live.index.size() + live.writes.size() == 0 && !live.backfilling))
     return {};
   if (!MayBlock(ctx) && MustWait(ctx)) return {ErrorCode::kTryAgain, "TRYAGAIN Keys are being migrated"};
-  return ctx.services.dispatcher.gates().WriteRefusal();
+  return ctx.services.dispatcher.gates().WriteRefusal({});
 }
 
 bool DeleteDocuments(CommandContext& ctx, LiveIndex& live) {
