@@ -1,5 +1,6 @@
-// The bookkeeping that the dispatcher and read runs (read_run.h) share. A read run executes several commands in one
-// call of the dispatcher, so per-command work must go through one of these functions. Loop thread.
+// Records a command in all reports: the statistics, the samples of the status page, LATENCY, the logs of slow and large
+// commands, MONITOR, client tracking, hot keys and the usage of slots. Every way to execute a command ends here. The
+// functions on the path of each request are inline. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -9,14 +10,16 @@
 #include "server/clients/monitors.h"
 #include "server/clients/session.h"
 #include "server/config/config.h"
-#include "server/execution/services.h"
+#include "server/execution/context.h"
+#include "server/execution/execution_unit.h"
 #include "server/records/activity_log.h"
 #include "server/records/key_usage.h"
+#include "server/records/latency_monitor.h"
 #include "server/records/stats.h"
 
 namespace tessera {
 
-// The number of features that must see each command of `client` separately. Dispatcher::NotifyObservers is called only
+// The number of features that must see each command of `client` separately. NotifyObservers is called only
 // if there are any, and a read run starts only if there are none. A new observer therefore cannot miss the commands of
 // a run: it receives nothing at all until it is counted here.
 inline int CountCommandObservers(const Services& services, const Session& client) {
@@ -24,19 +27,81 @@ inline int CountCommandObservers(const Services& services, const Session& client
          int{services.client_limits.on()};
 }
 
-// Counts `calls` completed calls of one command. `duration_us` is the duration of each, if it was measured.
-inline void CountCalls(Services& services, Session& session, Stats::PerCommand& command, uint64_t calls,
-                       std::optional<int64_t> duration_us) {
-  services.stats.commands_processed += calls;
-  session.commands += calls;
-  command.calls += calls;
-  if (duration_us && services.config.latency_tracking) command.latency.Add(*duration_us, calls);
+struct Tally {
+  uint64_t calls = 0, failed = 0, rejected = 0;
+  int64_t usec = 0;
+  std::optional<int64_t> latency_us = {};  // of each call, if it was measured
+};
+
+// No other function updates a command's statistics.
+inline void AddToStatistics(Services& services, Session& session, const CommandRow& row, const Tally& tally) {
+  Stats::PerCommand& command = services.stats.Of(row);
+  services.stats.commands_processed += tally.calls;
+  session.commands += tally.calls;
+  command.calls += tally.calls;
+  command.failed_calls += tally.failed;
+  command.rejected_calls += tally.rejected;
+  command.usec += tally.usec;
+  if (tally.latency_us && services.config.latency_tracking) command.latency.Add(*tally.latency_us, tally.calls);
 }
 
-struct CommandContext;
+// Replies with the error in place of the command, and counts both. `row` is null if the command is unknown.
+void RejectCommand(Services& services, Session& session, const CommandRow* row, protocol::ReplyWriter& reply,
+                   std::string_view error);
 
 // For a client's command that was slow, or that RequestSampler::Count has found to be due.
 void SampleCommand(const CommandContext& context, const Session& client, std::span<const std::string_view> argv,
                    int64_t duration_us, bool is_due);
+
+// ---- the rare steps of RecordCommand
+void RecordStall(const CommandContext& context, const Session& client, int64_t duration_us);
+void RecordFailure(const CommandContext& context, bool is_new);
+void NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us, size_t reply_bytes);
+void LogIfSlow(const CommandContext& context, int64_t duration_us);
+void LogIfLarge(const CommandContext& context, size_t reply_bytes);
+
+// A cheap upper bound for the size limits of COMMANDLOG. A limit of -1 (off) converts to the largest value.
+inline bool MayBeLarge(const config::Config& config, Argv argv, size_t reply_bytes) {
+  constexpr uint64_t kFramingMax = 16;  // per argument, and once per request
+  uint64_t request_bytes_max = kFramingMax;
+  for (const std::string_view argument : argv) request_bytes_max += kFramingMax + argument.size();
+  return request_bytes_max >= static_cast<uint64_t>(config.commandlog_request_larger_than) ||
+         reply_bytes >= static_cast<uint64_t>(config.commandlog_reply_larger_than);
+}
+
+struct CommandOutcome {
+  int64_t duration_us = 0;
+  size_t reply_bytes = 0;
+  CommandContext::Failure failure = CommandContext::Failure::kNone;  // not kByReply
+};
+
+// `client` has sent the command, or the script that has called it.
+[[gnu::always_inline]] inline void RecordCommand(const CommandContext& context, Session& client,
+                                                 const CommandOutcome& outcome) {
+  Services& services = context.services;
+  Session& session = context.session;
+  const CommandRow& row = context.row;
+  const int64_t duration_us = outcome.duration_us;
+  if (CountCommandObservers(services, client) != 0) [[unlikely]]
+    NotifyObservers(context, client, duration_us, outcome.reply_bytes);
+  // A blocked command counts as a call when it is answered.
+  if (session.blocked.kind == BlockKind::kKeys) return AddToStatistics(services, session, row, {.usec = duration_us});
+  AddToStatistics(services, session, row, {.calls = 1, .usec = duration_us, .latency_us = duration_us});
+  if (outcome.failure != CommandContext::Failure::kNone) [[unlikely]]
+    RecordFailure(context, outcome.failure == CommandContext::Failure::kNew);
+  if (services.latency.on() && !session.is_blocked())
+    services.latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
+  // A limit of -1 (off) converts to the largest value.
+  if (static_cast<uint64_t>(duration_us) >= static_cast<uint64_t>(services.config.slowlog_log_slower_than)) [[unlikely]]
+    LogIfSlow(context, duration_us);
+  if (client.kind != SessionKind::kNormal) return;
+  if (const bool is_due = services.activity.sampler.Count(1); is_due || duration_us >= RequestSampler::kSlowUs)
+      [[unlikely]] {
+    RecordStall(context, client, duration_us);
+    SampleCommand(context, client, context.argv, duration_us, is_due);
+  }
+  if (&session == &client && MayBeLarge(services.config, context.argv, outcome.reply_bytes)) [[unlikely]]
+    LogIfLarge(context, outcome.reply_bytes);
+}
 
 }  // namespace tessera

@@ -7,11 +7,9 @@
 
 #include "protocol/ascii.h"
 #include "protocol/error_kind.h"
-#include "protocol/request_writer.h"
 #include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
-#include "server/clients/monitors.h"
 #include "server/clients/watches.h"
 #include "server/config/config.h"
 #include "server/execution/blocked_keys.h"
@@ -30,9 +28,7 @@
 #include "server/execution/value_waits.h"
 #include "server/records/key_usage.h"
 #include "server/records/last_command.h"
-#include "server/records/latency_monitor.h"
 #include "server/records/log.h"
-#include "server/records/slowlog.h"
 #include "server/records/stats.h"
 
 namespace tessera {
@@ -88,15 +84,6 @@ std::string ErrorOf(const Session& session) {
     if (reply.starts_with('-')) return std::string(reply.substr(1, reply.find('\r') - 1));
   }
   return std::string(session.reply.last_error_code());
-}
-
-// A cheap upper bound for the size limits of COMMANDLOG. A limit of -1 (off) converts to the largest value.
-bool MayBeLarge(const config::Config& config, Argv argv, size_t reply_bytes) {
-  constexpr uint64_t kFramingMax = 16;  // per argument, and once per request
-  uint64_t request_bytes_max = kFramingMax;
-  for (const std::string_view argument : argv) request_bytes_max += kFramingMax + argument.size();
-  return request_bytes_max >= static_cast<uint64_t>(config.commandlog_request_larger_than) ||
-         reply_bytes >= static_cast<uint64_t>(config.commandlog_reply_larger_than);
 }
 
 bool MayHaveToBeUndone(const Transaction& transaction) {
@@ -335,11 +322,9 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
 }
 
 void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t errors) {
-  Stats::PerCommand& command_stats = services_.stats.Of(row);
-  CountCalls(services_, session, command_stats, 1, std::nullopt);
-  if (session.reply.error_count() == errors) return;
-  ++command_stats.failed_calls;
-  CountError(session.reply.last_error_code());
+  const bool has_failed = session.reply.error_count() != errors;
+  AddToStatistics(services_, session, row, {.calls = 1, .failed = has_failed});
+  if (has_failed) CountError(session.reply.last_error_code());
 }
 
 void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& error) {
@@ -347,20 +332,17 @@ void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& er
   session.draws.reset();
   // A command that cannot even be queued spoils the transaction it was meant for.
   if (session.transaction.open) session.transaction.failed = true;
-  if (row != nullptr) ++services_.stats.per_command[row].rejected_calls;
   const bool ends_transaction = row != nullptr && row->has(kEndsTransaction);
   if (!session.transaction.open || ends_transaction) session.asking = false;
   if (ends_transaction) {
     services_.watches.Unwatch(session);
     session.transaction = {};
-    if (!IsRedirection(error)) {
-      session.reply.Error(
-          fmt::format("EXECABORT Transaction discarded because of: {}", WithoutGenericCode(error.text())));
-      return CountError(session.reply.last_error_code());
-    }
   }
-  session.reply.Error(error.text());
-  CountError(session.reply.last_error_code());
+  const std::string text =
+      ends_transaction && !IsRedirection(error)
+          ? fmt::format("EXECABORT Transaction discarded because of: {}", WithoutGenericCode(error.text()))
+          : error.text();
+  RejectCommand(services_, session, row, session.reply, text);
 }
 
 void Dispatcher::CountError(std::string_view code, bool of_script) {
@@ -390,57 +372,13 @@ void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const 
   session.transaction.names_database |= row.databases != NamedDatabases::kNone;
 }
 
-[[gnu::noinline]] void Dispatcher::LogIfLarge(const CommandContext& context, size_t reply_bytes) {
-  const config::Config& config = services_.config;
-  const Argv argv = context.argv;
-  const uint64_t request_bytes = protocol::RequestBytes(argv);
-  const auto log_if_large = [&](SlowLog::Kind kind, uint64_t bytes, int64_t larger_than, int64_t max_len) {
-    if (larger_than < 0 || bytes < static_cast<uint64_t>(larger_than) || context.row.has(kSkipSlowlog)) return;
-    services_.slowlog.Add(kind, argv, context.now.unix_ms / 1000, static_cast<int64_t>(bytes), context.session.peer,
-                          context.session.name, context.secrets, max_len);
-  };
-  log_if_large(SlowLog::Kind::kLargeRequest, request_bytes, config.commandlog_request_larger_than,
-               config.commandlog_large_request_max_len);
-  log_if_large(SlowLog::Kind::kLargeReply, reply_bytes, config.commandlog_reply_larger_than,
-               config.commandlog_large_reply_max_len);
-}
-
-[[gnu::noinline]] void Dispatcher::NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us,
-                                                   size_t reply_bytes) {
-  Session& session = context.session;
-  const CommandRow& row = context.row;
-  // For a script, only the keys that its commands read are tracked.
-  if (client.tracking != nullptr && row.has(kReadOnly) && row.find_flags == nullptr)
-    services_.tracking.OnRead(client, row, context.argv);
-  if (!services_.monitors.empty() && !row.has(kSkipMonitor | kAdmin) && !session.repeats_request &&
-      !services_.blocked_keys.IsTryingAgain(session))
-    services_.monitors.Show(session, context.argv, context.secrets);
-  // A blocked command is charged when it completes, and a script is charged as a whole.
-  if (session.blocked.kind == BlockKind::kKeys || &session != &client) return;
-  const bool gets_replies = session.kind == SessionKind::kNormal;
-  if (CountsSlots()) slot_meter_.OnExecuted(session, row, context.argv, duration_us, gets_replies ? reply_bytes : 0);
-  if (gets_replies && services_.key_usage.hot_keys.on()) CountHotKeys(context, duration_us, reply_bytes);
-}
-
-void Dispatcher::CountHotKeys(const CommandContext& context, int64_t duration_us, size_t reply_bytes) {
-  const Argv argv = context.argv;
-  const CommandCost cost = {
-      .us = static_cast<uint64_t>(duration_us), .bytes_in = protocol::RequestBytes(argv), .bytes_out = reply_bytes};
-  std::vector<std::string_view> keys;
-  for (const RequestKey& key : RequestKeys(context.row, argv)) keys.push_back(key.name);
-  const uint16_t slot = keys.empty() ? 0 : services_.keyspace.Prepare(keys.front()).slot();
-  services_.key_usage.hot_keys.Add(keys, slot, cost, services_.keyspace.RandomBelow(UINT32_MAX), context.now.unix_ms);
-}
-
 [[gnu::noinline]] void Dispatcher::CallWithValues(Session& session, Session& client, protocol::ReplyWriter& reply,
                                                   const CommandRow& row, std::span<const std::string_view> argv,
                                                   int64_t wall_ms) {
   ValueWaits::Values values;
   const std::string_view error = services_.value_waits->ReadNow(session.db, row, argv, values);
   if (error.empty()) return Call(session, client, reply, row, argv, wall_ms);
-  ++services_.stats.per_command[&row].rejected_calls;
-  reply.Error(error);
-  CountError(reply.last_error_code());
+  RejectCommand(services_, session, &row, reply, error);
 }
 
 void Dispatcher::CallNested(const Nested& nested, const CommandRow& row, std::span<const std::string_view> argv,
@@ -476,36 +414,14 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
   if (session.kind == SessionKind::kLoader) return;
 
   last_us_ = std::max(last_us_, clock_.NowUs());
-  const int64_t duration_us = last_us_ - start_us;
-  Stats::PerCommand& command_stats = stats.Of(row);
-  command_stats.usec += duration_us;
-  const size_t reply_bytes = session.out.size() - std::min(replied, session.out.size());
-  if (CountCommandObservers(services_, client) != 0) [[unlikely]]
-    NotifyObservers(context, client, duration_us, reply_bytes);
-  if (session.blocked.kind == BlockKind::kKeys) return;  // counts when it is answered
-  CountCalls(services_, session, command_stats, 1, duration_us);
-  if (client.kind == SessionKind::kNormal)
-    if (const bool is_due = services_.activity.sampler.Count(1); is_due || duration_us >= RequestSampler::kSlowUs)
-        [[unlikely]]
-      SampleCommand(context, client, argv, duration_us, is_due);
   using Failure = CommandContext::Failure;
   Failure failure = context.failure;
   if (failure == Failure::kByReply)
     failure =
         reply.error_count() != errors && stats.total_error_replies == errors_counted ? Failure::kNew : Failure::kNone;
-  command_stats.failed_calls += failure != Failure::kNone;
-  if (failure == Failure::kNew) CountError(reply.last_error_code(), row.group == Group::kScripting);
-  if (LatencyMonitor& latency = services_.latency; latency.on() && !session.is_blocked())
-    latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
-  const int64_t slow_us = services_.config.slowlog_log_slower_than;
-  // A limit of 0 lists each command once. Any other lists each node on which it was slow.
-  if (slow_us >= 0 && duration_us >= slow_us && !row.has(kSkipSlowlog) && !session.is_blocked() &&
-      (slow_us != 0 || !session.repeats_request))
-    services_.slowlog.Add(SlowLog::Kind::kSlow, argv, wall_ms / 1000, duration_us, session.peer, session.name,
-                          context.secrets, services_.config.slowlog_max_len);
-  if (&session == &client && session.kind == SessionKind::kNormal && MayBeLarge(services_.config, argv, reply_bytes))
-      [[unlikely]]
-    LogIfLarge(context, reply_bytes);
+  const size_t reply_bytes = session.out.size() - std::min(replied, session.out.size());
+  RecordCommand(context, client, {last_us_ - start_us, reply_bytes, failure});
+  if (session.blocked.kind == BlockKind::kKeys) return;
 
   const bool verbatim = context.propagation == CommandContext::Propagation::kForced ||
                         (context.propagation == CommandContext::Propagation::kAsChanged &&
@@ -555,9 +471,7 @@ void Dispatcher::RunTransaction(CommandContext& exec) {
       const CommandDraws draws(services_.keyspace, CanInfluenceScripts(*command.row) ? session.draws.get() : nullptr);
       Call(session, *command.row, argv, exec.now.unix_ms);
     } else {
-      ++services_.stats.per_command[command.row].rejected_calls;
-      session.reply.Error(refusal);
-      CountError(session.reply.last_error_code());
+      RejectCommand(services_, session, command.row, session.reply, refusal);
     }
     if (session.reply.error_count() != errors)
       failed_in_transaction_.push_back({static_cast<size_t>(&command - transaction.commands.data()), command.row,

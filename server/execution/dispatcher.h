@@ -1,7 +1,7 @@
 // Executes a request: looks up the command, applies the gates, queues or calls it, counts it and propagates it.
 //
 //   connection --argv--> Execute: lookup, arity, auth, routing, state gates, MULTI queue
-//                          --> Call: handler, statistics, slow log
+//                          --> Call: handler, then the reports (command_accounting.h)
 //                                --> propagation (execution_unit.h)
 //
 // Loop thread.
@@ -56,6 +56,7 @@ class Dispatcher {
   void Retry(Session& session, const CommandRow& row, const CommandRow* parent, std::span<const std::string_view> argv,
              int64_t wall_ms, bool muted);
   Gatekeeper& gates() { return gates_; }
+  SlotMeter& slot_meter() { return slot_meter_; }
   // Clients are paused, or its keys are being migrated: it must wait.
   bool IsHeldBack(const Session& session, const CommandRow& row, std::span<const std::string_view> argv) const {
     return gates_.MustWait(session, row, argv, last_us_);
@@ -114,10 +115,6 @@ class Dispatcher {
   void SubmitReply(Session& session, const ReplyStart& start, const CommandRow* row,
                    std::span<const std::string_view> argv);
   Outcome Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
-  // Reports an executed command to the observers that command_accounting.h counts.
-  void NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us, size_t reply_bytes);
-  void CountHotKeys(const CommandContext& context, int64_t duration_us, size_t reply_bytes);
-  void LogIfLarge(const CommandContext& context, size_t reply_bytes);  // COMMANDLOG
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
   // `client`: whose doing it is.

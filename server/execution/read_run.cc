@@ -63,7 +63,7 @@ bool ReadRun::MayBegin(const CommandContext& context) const {
     replied = session.out.size();
     row.handler(context);
   }
-  CountCalls(context.services, session, context.services.stats.Of(row), executed_, 0);
+  AddToStatistics(context.services, session, row, {.calls = executed_, .latency_us = 0});
   // The dispatcher counts the last command.
   if (RequestSampler& sampler = context.services.activity.sampler; sampler.Count(static_cast<int64_t>(executed_))) {
     const size_t drawn = sampler.RandomBelow(executed_);

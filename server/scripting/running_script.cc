@@ -1,4 +1,5 @@
 #include "server/scripting/running_script.h"
+#include "server/execution/command_accounting.h"
 #include "server/rows/request_keys.h"
 
 #include <algorithm>
@@ -215,14 +216,9 @@ CommandTable::Result RunningScript::Find(std::span<const std::string_view> argv)
 
 void RunningScript::Call(std::span<const std::string_view> argv, protocol::ReplyWriter& reply) {
   const auto [found, row, parent] = Find(argv);
-  const auto refuse = [&, row = row](std::string_view why) {
-    services_.dispatcher.CountError(why.substr(0, why.find(' ')));
-    if (row != nullptr) ++services_.stats.per_command[row].rejected_calls;
-    reply.Error(why);
-  };
+  const auto refuse = [&, row = row](std::string_view why) { RejectCommand(services_, session_, row, reply, why); };
   if (found != CommandTable::Found::kYes) return refuse("ERR Unknown Redis command called from script");
-  if (const int argc = static_cast<int>(argv.size());
-      row->handler == nullptr || (row->arity > 0 ? argc != row->arity : argc < -row->arity))
+  if (ExecutableRow({found, row, parent}, argv.size()) == nullptr)
     return refuse("ERR Wrong number of args calling Redis command from script");
   if (may_redirect_) [[unlikely]]
     RedirectIfElsewhere(*row, argv);
