@@ -69,10 +69,16 @@ inline bool MayBeLarge(const config::Config& config, Argv argv, size_t reply_byt
          reply_bytes >= static_cast<uint64_t>(config.commandlog_reply_larger_than);
 }
 
+// A command across shards counts as the client has sent it, on the node that coordinates it. It may hold the loop
+// several times: between the replies of other shards, in each attempt, and in previews at an owner. Each is a part,
+// which counts only as time. The call counts once, at its end. The commands of a script count in each attempt.
+enum class Extent : uint8_t { kWhole, kPart, kEnd };
+
 struct CommandOutcome {
-  int64_t duration_us = 0;
+  int64_t duration_us = 0;  // for which it has held the loop; with kEnd, that of all its parts on this node
   size_t reply_bytes = 0;
   CommandContext::Failure failure = CommandContext::Failure::kNone;  // not kByReply
+  Extent extent = Extent::kWhole;
 };
 
 // `client` has sent the command, or the script that has called it.
@@ -82,22 +88,32 @@ struct CommandOutcome {
   Session& session = context.session;
   const CommandRow& row = context.row;
   const int64_t duration_us = outcome.duration_us;
+  const bool is_whole = outcome.extent == Extent::kWhole;
+  // An effect only repeats a part of a command that is recorded elsewhere. Its time belongs to CLUSTER TXN.
+  if (services.unit.repeats_effect()) [[unlikely]]
+    return;
+  if (outcome.extent != Extent::kEnd && services.latency.on() && !session.is_blocked())
+    services.latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
+  if (outcome.extent == Extent::kPart) {
+    RecordStall(context, client, duration_us);
+    return AddToStatistics(services, session, row, {.usec = duration_us});
+  }
   if (CountCommandObservers(services, client) != 0) [[unlikely]]
     NotifyObservers(context, client, duration_us, outcome.reply_bytes);
   // A blocked command counts as a call when it is answered.
   if (session.blocked.kind == BlockKind::kKeys) return AddToStatistics(services, session, row, {.usec = duration_us});
-  AddToStatistics(services, session, row, {.calls = 1, .usec = duration_us, .latency_us = duration_us});
+  AddToStatistics(services, session, row, {.calls = 1, .usec = is_whole ? duration_us : 0, .latency_us = duration_us});
   if (outcome.failure != CommandContext::Failure::kNone) [[unlikely]]
     RecordFailure(context, outcome.failure == CommandContext::Failure::kNew);
-  if (services.latency.on() && !session.is_blocked())
-    services.latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
-  // A limit of -1 (off) converts to the largest value.
-  if (static_cast<uint64_t>(duration_us) >= static_cast<uint64_t>(services.config.slowlog_log_slower_than)) [[unlikely]]
+  // The slow log lists a request across shards with its waits (proxy/cross_slot/accounting.h). Its limit of -1 (off)
+  // converts to the largest value.
+  if (is_whole && static_cast<uint64_t>(duration_us) >= static_cast<uint64_t>(services.config.slowlog_log_slower_than))
+      [[unlikely]]
     LogIfSlow(context, duration_us);
   if (client.kind != SessionKind::kNormal) return;
   if (const bool is_due = services.activity.sampler.Count(1); is_due || duration_us >= RequestSampler::kSlowUs)
       [[unlikely]] {
-    RecordStall(context, client, duration_us);
+    if (is_whole) RecordStall(context, client, duration_us);
     SampleCommand(context, client, context.argv, duration_us, is_due);
   }
   if (&session == &client && MayBeLarge(services.config, context.argv, outcome.reply_bytes)) [[unlikely]]

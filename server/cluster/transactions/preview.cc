@@ -1,6 +1,7 @@
 #include "server/cluster/transactions/preview.h"
 
 #include "protocol/raw_reply.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/dispatcher.h"
 
 namespace tessera::transactions {
@@ -56,6 +57,7 @@ std::string Preview::RunCommand(Session& session, const CommandRow& row, Argv ar
   outcome_ = {};
   CommandContext ctx = ContextOf(session, session.reply, row, argv);
   Execute(ctx);
+  RecordCommand(ctx, session, {.duration_us = MonotonicUs() - ctx.now.mono_us, .extent = Extent::kPart});
   std::string result;
   if (!session.link->OutputFull()) protocol::MoveOutput(session.out, session.out.size(), result);
   for (const auto& [db, words] : outcome_.propagated)

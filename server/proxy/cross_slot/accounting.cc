@@ -1,4 +1,6 @@
 #include "server/proxy/cross_slot/accounting.h"
+#include "server/cluster/transactions/detached_session.h"
+#include "server/execution/command_accounting.h"
 
 #include <fmt/format.h>
 
@@ -12,17 +14,26 @@
 
 namespace tessera::proxy::cross_slot {
 
-void CountCommands(Services& services, const Plan& plan, size_t shards) {
-  Stats& stats = services.stats;
-  ++stats.cross_slot_commands;
-  stats.cross_shard_commands += shards > 1;
+void CountCommands(Client& client, const Plan& plan, size_t shards) {
+  using Failure = CommandContext::Failure;
+  Services& services = client.services();
+  ++services.stats.cross_slot_commands;
+  services.stats.cross_shard_commands += shards > 1;
+  if (!plan.uses_copies) return;
+  // The owners track the keys for the client, so this node must not.
+  transactions::DetachedSession detached(client.session());
+  Session& session = detached.session;
   for (const Command& command : plan.commands) {
     if (!command.pieces.empty() || command.reply.empty()) continue;
-    ++stats.Of(*command.row).calls;
-    if (!protocol::IsRawError(command.reply)) continue;
-    ++stats.Of(*command.row).failed_calls;
-    const std::string_view error = protocol::RawText(command.reply);
-    services.dispatcher.CountError(error.substr(0, error.find(' ')), command.is_script());
+    session.db = command.db;
+    Failure failure = Failure::kNone;
+    if (protocol::IsRawError(command.reply)) {
+      session.reply.Error(protocol::RawText(command.reply));
+      failure = command.is_error_counted ? Failure::kCounted : Failure::kNew;
+    }
+    const CommandContext ctx{
+        *command.row, command.argv, session, session.reply, services.keyspace, client.proxy().loop().now(), services};
+    RecordCommand(ctx, session, {command.held_us, command.reply.size(), failure, Extent::kEnd});
   }
 }
 

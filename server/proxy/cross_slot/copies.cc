@@ -1,4 +1,5 @@
 #include "server/proxy/cross_slot/copies.h"
+#include "server/execution/command_accounting.h"
 
 #include <fmt/format.h>
 
@@ -60,9 +61,13 @@ std::optional<Copies::Result> Copies::Continue(Error failure) {
                                        [this](const Shard& shard) { return shard.now_ms != shards_->all()[0].now_ms; });
   {
     const Scope scope(*this, detached_->session);
+    part_began_us_ = MonotonicUs();
     fiber_.Resume();
   }
-  if (!fiber_.has_returned()) return std::nullopt;
+  if (!fiber_.has_returned()) {
+    EndPart();
+    return std::nullopt;
+  }
   Clear();
   changes_.clear();
   deletions_ = {};
@@ -92,6 +97,7 @@ void Copies::RunCommands() {
     session.last_command = command.row;
     const bool is_exec = session.transaction.open = command.row->has(kEndsTransaction);
     Call(session, session.reply, *command.row, command.argv);
+    EndPart();
     if (command.guesses != nullptr && !MustStop()) command.guesses->Learn(undeclared_keys_);
     undeclared_keys_.clear();
     if (!command.pieces.empty()) replaceable_.clear();
@@ -102,6 +108,15 @@ void Copies::RunCommands() {
       MoveOutput(session.out, session.out.size(), command.reply);
     result_.conditions_hold = !is_exec || MustStop() || command.reply == "*0\r\n";
   }
+}
+
+void Copies::EndPart() {
+  assert(command_ != nullptr && command_->on_copies);
+  Session& session = detached_->session;
+  const CommandContext ctx = ContextOf(session, session.reply, *command_->row, command_->argv);
+  const int64_t duration_us = ctx.now.mono_us - std::exchange(part_began_us_, ctx.now.mono_us);
+  command_->held_us += duration_us;
+  RecordCommand(ctx, session, {.duration_us = duration_us, .extent = Extent::kPart});
 }
 
 Error Copies::RefusalInScript(const CommandRow& row) const {
@@ -121,12 +136,20 @@ void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandR
   const bool counts = command_->is_script() ? !row.is_script() : CanInfluenceScripts(row);
   const CommandDraws draws(keyspace_, counts ? plan_->draws.get() : nullptr);
   CommandContext ctx = ContextOf(session, reply, row, argv);
+  const int64_t began_us = HeldUs();
+  const uint64_t errors = reply.error_count();
   if (row.uses_all_keys()) {
     RunOnAllKeys(ctx);
   } else {
     RunOnKeys(ctx);
   }
   outcome_ = {};
+  using Failure = CommandContext::Failure;
+  command_->is_error_counted = ctx.failure == Failure::kCounted;
+  // The command of the client is recorded when its request has ended (accounting.h).
+  if (&session == &detached_->session || MustStop()) return;
+  const Failure failure = reply.error_count() != errors ? Failure::kNew : Failure::kNone;
+  RecordCommand(ctx, detached_->session, {.duration_us = HeldUs() - began_us, .failure = failure});
 }
 
 std::string Copies::ReadCopies(const CommandContext& ctx, Argv argv) {

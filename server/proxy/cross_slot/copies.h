@@ -66,6 +66,10 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
  private:
   void RunCommands();
   Error RefusalInScript(const CommandRow& row) const;
+  // Records the time for which the running command has held the loop since its last part.
+  void EndPart();
+  // A clock that stops while the running command waits for a shard.
+  int64_t HeldUs() const { return command_->held_us + MonotonicUs() - part_began_us_; }
   void RunOnKeys(CommandContext& ctx);
   void Fail(std::string_view error);
   RequestKeys KeysOf(const CommandContext& ctx) const {
@@ -154,7 +158,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   bool sends_values_ = false;  // some effects are whole values, which their owners build anew
   Command* command_ = nullptr;
   Result result_;
-  int64_t time_us_ = 0;
+  int64_t time_us_ = 0, part_began_us_ = 0;
   size_t effect_bytes_ = 0, loaded_bytes_ = 0;
   std::vector<Question> questions_;
   std::map<int, std::vector<Effect>> changes_;  // by slot: the effects that the owner's overlay lacks

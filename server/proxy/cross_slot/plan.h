@@ -44,6 +44,8 @@ struct Command {
   // ---- from the copies
   std::string reply = {};
   std::vector<std::pair<int, std::string>> effects = {};  // a slot, and items for its owner
+  int64_t held_us = 0;                                    // for which it has held the loop, in all attempts
+  bool is_error_counted = false;                          // a script has failed with the error of one of its commands
 
   RequestKeys keys(int databases) const { return {*row, argv, db, databases}; }
   bool is_script() const { return row->is_script(); }
