@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "protocol/ascii.h"
@@ -131,105 +132,149 @@ inline Dispatcher::ReplyStart Dispatcher::StartReply(const Session& session) con
   session.link->SubmitReply(session.out.size() - start.output_bytes, position);
 }
 
+// The state of a client's request between the steps of Execute.
+struct Dispatcher::Request {
+  Session& session;
+  Argv argv;
+  int64_t wall_ms;
+  ReadRun* run;
+  int64_t begin_us;
+  CommandTable::Result command;
+  const bool muted = session.muted();
+  const protocol::OutputBuffer::Mark before =
+      session.reply_mode == ReplyMode::kOn ? protocol::OutputBuffer::Mark() : session.out.End();
+  std::optional<ReplyStart> tracked = {};  // if the reply may have to wait for a commit
+  bool shows_data = false;
+};
+
 Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::string_view> argv, int64_t wall_ms,
                                         ReadRun* run) {
   if (session.kind != SessionKind::kNormal) [[unlikely]] {
     if (session.kind == SessionKind::kSlotSource) return Import(session, argv, wall_ms);
     if (session.receives_rdb) return IgnoreDuringRdb(session, argv);
   }
-  const int64_t begin_us = last_us_;
-  session.last_interaction_us = begin_us;
+  session.last_interaction_us = last_us_;
   // Otherwise a script is running. Its time is frozen, and other clients only get BUSY.
   const bool alone = !unit_.under_way();
   if (alone) services_.keyspace.SetNow(wall_ms);
   if (services_.client_limits.on() && services_.client_limits.Check(session)) return Outcome::kDone;
-  const auto [found, row, parent] = services_.commands.Find(argv);
-  const protocol::OutputBuffer::Mark before =
-      session.reply_mode == ReplyMode::kOn ? protocol::OutputBuffer::Mark() : session.out.End();
-  const bool muted = session.muted();
-  const bool tracked = services_.commits.tracks();
-  ReplyStart reply_start = {};
-  const CommandRow* shows_data = nullptr;
-  const auto start_reply = [&] {
-    reply_start = StartReply(session);
-    // The replies of a run are not submitted one by one.
-    if (services_.commits.has_pending()) run = nullptr;
-  };
-  if (tracked) [[unlikely]]
-    start_reply();
+  Request request = {session, argv, wall_ms, run, last_us_, services_.commands.Find(argv)};
   Outcome outcome = Outcome::kDone;
-  if (found == CommandTable::Found::kUnknown && IsOfHttp(argv[0]) && session.link != nullptr) {
-    CloseForHttp(session);
-  } else if (found == CommandTable::Found::kUnknown) {
-    Refuse(session, nullptr, UnknownCommandText(argv));
-  } else if (found == CommandTable::Found::kUnknownSubcommand) {
-    const std::string container = protocol::UpperAscii(parent->name);
-    Refuse(session, nullptr, fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", Shown(argv[1]), container));
-  } else if (const int argc = static_cast<int>(argv.size());
-             row->handler == nullptr || (row->arity > 0 ? argc != row->arity : argc < -row->arity)) {
-    Refuse(session, row, services_.commands.ArityError(*row));
+  if (ExecutableRow(request.command, argv.size()) == nullptr) [[unlikely]] {
+    TrackReply(request);
+    RefuseMalformed(session, request.command, argv);
   } else {
-    session.last_command = row;
-    session.last_command_parent = parent;
-    const Gatekeeper::Verdict verdict = gates_.Judge(session, *row, argv, last_us_, refusal_);
-    if (tracked) [[unlikely]]
-      start_reply();  // the gates may have evicted keys, and this reply must not wait for that
-    if (verdict == Gatekeeper::Verdict::kRefuse) [[unlikely]] {
-      if (ShowsMissingKey(refusal_)) shows_data = row;
-      Refuse(session, row, std::exchange(refusal_, {}));
-    } else if (verdict == Gatekeeper::Verdict::kHoldBack) [[unlikely]] {
-      return Outcome::kPostponed;
-    } else if (session.transaction.open && !row->has(kTransactionControl)) {
-      Queue(session, *row, argv);
-    } else {
-      const bool asking = asked_ = std::exchange(session.asking, false);
-      const int64_t propagated = stream_.command_bytes();
-      session.executing = true;
-      unit_.Begin();
-      Call(session, session, session.reply, *row, argv, wall_ms, parent == nullptr ? run : nullptr);
-      unit_.End();
-      if (CountsSlots()) [[unlikely]]
-        slot_meter_.OnPropagated(stream_.command_bytes() - propagated);
-      services_.stats.eventloop_commands_us += static_cast<uint64_t>(last_us_ - begin_us);
-      session.executing = false;
-      shows_data = row;
-      // ASKING before MULTI is meant for the whole transaction.
-      if (asking && session.transaction.open) session.asking = true;
-      if (row->can_write() || row->has(kTransactionControl)) session.written_offset = stream_.offset();
-      if (session.is_blocked()) {
-        // Its script has been undone. The gates now make it wait.
-        if (session.blocked.kind == BlockKind::kPaused && session.awaits_all_locks) {
-          session.blocked = {};
-          session.asking = asking;
-          return Execute(session, argv, wall_ms, nullptr);
-        }
-        outcome = Outcome::kBlocked;
-        session.blocked.muted = muted;
-        session.asking = asking && session.blocked.kind == BlockKind::kKeys;  // goes for the tries to come
-      }
-    }
+    const std::optional<Outcome> passed = PassGates(request);
+    if (!passed) return Execute(session, argv, wall_ms, nullptr);  // the gates now make the script wait
+    if (*passed == Outcome::kPostponed) return *passed;
+    outcome = *passed;
   }
-  if (muted && session.reply_mode != ReplyMode::kOn) session.reply.Discard(before);  // not CLIENT REPLY ON itself
-  if (tracked && services_.commits.tracks()) [[unlikely]] {
+  EndReply(request);
+  EndOneTimeModes(request, outcome);
+  if (alone && services_.blocked_keys.any_ready()) ServeBlockedClients(request);
+  return outcome;
+}
+
+[[gnu::noinline]] void Dispatcher::RefuseMalformed(Session& session, CommandTable::Result command, Argv argv) {
+  if (command.found == CommandTable::Found::kYes)
+    return Refuse(session, command.row, services_.commands.ArityError(*command.row));
+  if (command.found == CommandTable::Found::kUnknownSubcommand) {
+    const std::string container = protocol::UpperAscii(command.parent->name);
+    return Refuse(session, nullptr,
+                  fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", Shown(argv[1]), container));
+  }
+  if (IsOfHttp(argv[0]) && session.link != nullptr) return CloseForHttp(session);
+  Refuse(session, nullptr, UnknownCommandText(argv));
+}
+
+[[gnu::always_inline]] inline void Dispatcher::TrackReply(Request& request) {
+  if (!services_.commits.tracks()) [[likely]]
+    return;
+  request.tracked = StartReply(request.session);
+  // The replies of a run are not submitted one by one.
+  if (services_.commits.has_pending()) request.run = nullptr;
+}
+
+[[gnu::always_inline]] inline std::optional<Dispatcher::Outcome> Dispatcher::PassGates(Request& request) {
+  Session& session = request.session;
+  const CommandRow& row = *request.command.row;
+  session.last_command = &row;
+  session.last_command_parent = request.command.parent;
+  const Gatekeeper::Verdict verdict = gates_.Judge(session, row, request.argv, last_us_, refusal_);
+  TrackReply(request);  // only now: the gates may have evicted keys, and this reply must not wait for that
+  if (verdict == Gatekeeper::Verdict::kHoldBack) [[unlikely]]
+    return Outcome::kPostponed;
+  if (verdict == Gatekeeper::Verdict::kRefuse) [[unlikely]] {
+    request.shows_data = ShowsMissingKey(refusal_);
+    Refuse(session, &row, std::exchange(refusal_, {}));
+    return Outcome::kDone;
+  }
+  if (!session.transaction.open || row.has(kTransactionControl)) return RunAsUnit(request);
+  Queue(session, row, request.argv);
+  return Outcome::kDone;
+}
+
+[[gnu::always_inline]] inline std::optional<Dispatcher::Outcome> Dispatcher::RunAsUnit(Request& request) {
+  Session& session = request.session;
+  const CommandRow& row = *request.command.row;
+  assert(!session.executing);
+  const bool asking = asked_ = std::exchange(session.asking, false);
+  const int64_t propagated = stream_.command_bytes();
+  session.executing = true;
+  unit_.Begin();
+  Call(session, session, session.reply, row, request.argv, request.wall_ms,
+       request.command.parent == nullptr ? request.run : nullptr);
+  unit_.End();
+  if (CountsSlots()) [[unlikely]]
+    slot_meter_.OnPropagated(stream_.command_bytes() - propagated);
+  services_.stats.eventloop_commands_us += static_cast<uint64_t>(last_us_ - request.begin_us);
+  session.executing = false;
+  request.shows_data = true;
+  // ASKING before MULTI is meant for the whole transaction.
+  if (asking && session.transaction.open) session.asking = true;
+  if (row.can_write() || row.has(kTransactionControl)) session.written_offset = stream_.offset();
+  if (!session.is_blocked()) [[likely]]
+    return Outcome::kDone;
+  if (session.blocked.kind == BlockKind::kPaused && session.awaits_all_locks) {
+    session.blocked = {};
+    session.asking = asking;
+    return std::nullopt;
+  }
+  session.blocked.muted = request.muted;
+  session.asking = asking && session.blocked.kind == BlockKind::kKeys;  // goes for the tries to come
+  return Outcome::kBlocked;
+}
+
+[[gnu::always_inline]] inline void Dispatcher::EndReply(Request& request) {
+  Session& session = request.session;
+  if (request.muted && session.reply_mode != ReplyMode::kOn)  // not CLIENT REPLY ON itself
+    session.reply.Discard(request.before);
+  if (request.tracked && services_.commits.tracks()) [[unlikely]] {
+    ReplyStart start = *request.tracked;
     // Only the last command of a run can have changed anything. The earlier replies wait as messages do.
-    if (run != nullptr && run->executed() != 0 && services_.commits.has_pending())
-      reply_start.output_bytes = run->last_reply_begin();
-    SubmitReply(session, reply_start, shows_data, argv);
+    if (request.run != nullptr && request.run->executed() != 0 && services_.commits.has_pending())
+      start.output_bytes = request.run->last_reply_begin();
+    SubmitReply(session, start, request.shows_data ? request.command.row : nullptr, request.argv);
   }
   if (!session.pushes.empty()) [[unlikely]]
     SendPushes(session);
+}
+
+// CLIENT CACHING and CLIENT REPLY SKIP apply to one command.
+[[gnu::always_inline]] inline void Dispatcher::EndOneTimeModes(const Request& request, Outcome outcome) {
+  Session& session = request.session;
   const bool to_be_tried_again = outcome == Outcome::kBlocked && session.blocked.kind == BlockKind::kKeys;
-  if (session.tracking != nullptr && !session.transaction.open && !to_be_tried_again && !IsAboutClients(row, parent))
-      [[unlikely]]
+  if (session.tracking != nullptr && !session.transaction.open && !to_be_tried_again &&
+      !IsAboutClients(request.command.row, request.command.parent)) [[unlikely]]
     session.tracking->next_is_exception = false;
   if (session.reply_mode == ReplyMode::kSkip) session.reply_mode = ReplyMode::kOn;
   if (session.reply_mode == ReplyMode::kSkipNext) session.reply_mode = ReplyMode::kSkip;
-  if (alone && services_.blocked_keys.any_ready()) {
-    // The blocked clients are answered first: replies are sent in reverse order (Frontend::FlushReplies).
-    if (session.link != nullptr && !session.out.empty()) session.link->OutputPending();
-    services_.blocked_keys.Serve(wall_ms + (last_us_ - begin_us) / 1000);
-  }
-  return outcome;
+}
+
+[[gnu::always_inline]] inline void Dispatcher::ServeBlockedClients(const Request& request) {
+  // The blocked clients are answered first: replies are sent in reverse order (Frontend::FlushReplies).
+  if (request.session.link != nullptr && !request.session.out.empty()) request.session.link->OutputPending();
+  services_.blocked_keys.Serve(request.wall_ms + (last_us_ - request.begin_us) / 1000);
 }
 
 // Executed like a primary's commands, but checked and propagated like a client's.
@@ -257,8 +302,7 @@ Error Dispatcher::Replay(Session& session, std::span<const std::string_view> com
   const bool hide = services_.config.hide_user_data_from_log;
   if (found != CommandTable::Found::kYes || row->handler == nullptr)
     return refused(UnknownCommandText(hide ? argv.first(1) : argv));
-  if (const int argc = static_cast<int>(argv.size()); row->arity > 0 ? argc != row->arity : argc < -row->arity)
-    return refused(services_.commands.ArityError(*row));
+  if (ExecutableRow({found, row, parent}, argv.size()) == nullptr) return refused(services_.commands.ArityError(*row));
   if (row->name == "ping") return {};  // in place of what some replica would not know (replication/field_expiry.h)
   if (session.kind == SessionKind::kLoader && row->has(kPubsub)) return {};  // it was delivered when it was published
   if (!IsReplayable(*row))
@@ -358,6 +402,7 @@ void Dispatcher::CountError(std::string_view code, bool of_script) {
 }
 
 void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
+  assert(session.transaction.open && !row.has(kTransactionControl));
   session.reply.SimpleString("QUEUED");
   if (CountsSlots() && session.kind != SessionKind::kLoader) slot_meter_.OnQueued(session, row, argv);
   // It will not run: what was queued before still decides where EXEC is sent.
@@ -444,6 +489,7 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
 
 void Dispatcher::RunTransaction(CommandContext& exec) {
   Session& session = exec.session;
+  assert(unit_.under_way() && !session.transaction.failed);
   Transaction transaction = std::move(session.transaction);
   session.transaction = {};
   session.transaction.running = transaction.commands.size();

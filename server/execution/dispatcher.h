@@ -8,6 +8,7 @@
 #pragma once
 
 #include <algorithm>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -114,6 +115,16 @@ class Dispatcher {
   // `row`: null if the reply shows no data.
   void SubmitReply(Session& session, const ReplyStart& start, const CommandRow* row,
                    std::span<const std::string_view> argv);
+  // The steps of Execute. PassGates and RunAsUnit return nothing if a script has met a lock, and has been undone.
+  struct Request;
+  void RefuseMalformed(Session& session, CommandTable::Result command, std::span<const std::string_view> argv);
+  void TrackReply(Request& request);
+  std::optional<Outcome> PassGates(Request& request);
+  std::optional<Outcome> RunAsUnit(Request& request);
+  void EndReply(Request& request);
+  static void EndOneTimeModes(const Request& request, Outcome outcome);
+  void ServeBlockedClients(const Request& request);
+
   Outcome Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
