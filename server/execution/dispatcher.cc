@@ -402,7 +402,7 @@ void Dispatcher::CountError(std::string_view code, bool of_script) {
 }
 
 void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {
-  assert(session.transaction.open && !row.has(kTransactionControl));
+  assert(!row.has(kTransactionControl));
   session.reply.SimpleString("QUEUED");
   if (CountsSlots() && session.kind != SessionKind::kLoader) slot_meter_.OnQueued(session, row, argv);
   // It will not run: what was queued before still decides where EXEC is sent.
