@@ -13,7 +13,7 @@ bool Claims::Add(const Session& session, std::string_view key, std::string_view 
   const auto others = claimants_.find(place);
   if (others != claimants_.end() && others->second.size() >= elements) return false;
   claimants_[place].push_back(session.id);
-  claims_[session.id] = {std::move(place), services_.dispatcher.last_us()};
+  claims_[session.id] = {std::move(place), dispatcher_.last_us()};
   return true;
 }
 
@@ -26,9 +26,8 @@ void Claims::End(uint64_t session_id) {
   std::erase(claimants->second, session_id);
   if (claimants->second.empty()) claimants_.erase(claimants);
   // The element may be left, or others may have come.
-  services_.blocked_keys.Signal(claim.place.db, claim.place.key);
-  if (!claim.held_back.empty())
-    services_.clients.held().Release({Obstacle::Reason::kClaim, std::to_string(session_id)});
+  blocked_keys_.Signal(claim.place.db, claim.place.key);
+  if (!claim.held_back.empty()) held_.Release({Obstacle::Reason::kClaim, std::to_string(session_id)});
   has_waited_.merge(claim.held_back);
   if (claims_.empty()) has_waited_.clear();
 }
@@ -43,7 +42,7 @@ void Claims::EndOlderThan(int64_t mono_us) {
 bool Claims::AreAllTaken(int db, std::string_view key) const {
   const auto claimants = empty() ? claimants_.end() : claimants_.find({db, std::string(key), ""});
   if (claimants == claimants_.end()) return false;
-  const store::EntryRef entry = services_.keyspace.db(db).Peek(key);
+  const store::EntryRef entry = keyspace_.db(db).Peek(key);
   return entry && store::ReadFromDisk(entry).empty() && entry.object() != nullptr &&
          entry.object()->size() <= claimants->second.size();
 }

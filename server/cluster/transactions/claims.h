@@ -16,11 +16,17 @@
 #include "server/execution/context.h"
 #include "server/execution/footprint.h"
 
+namespace tessera {
+class BlockedKeys;
+class Dispatcher;
+}  // namespace tessera
+
 namespace tessera::transactions {
 
 class Claims {
  public:
-  explicit Claims(Services& services) : services_(services) {}
+  Claims(store::Keyspace& keyspace, const Dispatcher& dispatcher, BlockedKeys& blocked_keys, HeldRequests& held)
+      : keyspace_(keyspace), dispatcher_(dispatcher), blocked_keys_(blocked_keys), held_(held) {}
 
   bool empty() const { return claims_.empty(); }
   // Returns false if `elements` other clients have a claim. `group` is empty unless the key is a stream.
@@ -46,7 +52,10 @@ class Claims {
     std::set<uint64_t> held_back = {};
   };
 
-  Services& services_;
+  store::Keyspace& keyspace_;
+  const Dispatcher& dispatcher_;
+  BlockedKeys& blocked_keys_;
+  HeldRequests& held_;
   std::unordered_map<uint64_t, Claim> claims_;  // by session
   std::map<Place, std::vector<uint64_t>> claimants_;
   std::set<uint64_t> has_waited_;  // sessions

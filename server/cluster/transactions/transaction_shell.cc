@@ -47,7 +47,8 @@ TransactionShell::TransactionShell(EventLoop& loop, Services& services)
     : loop_(loop),
       services_(services),
       section_(services.keyspace.section(kRecordsSection)),
-      turns_(loop, services.server_state, services.clients.held(), participant_) {}
+      turns_(loop, services.server_state, services.clients.held(), participant_),
+      claims_(services.keyspace, services.dispatcher, services.blocked_keys, services.clients.held()) {}
 
 TransactionShell::~TransactionShell() = default;
 

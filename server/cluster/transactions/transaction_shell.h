@@ -128,7 +128,7 @@ class TransactionShell final : private Participant::Host {
   std::map<Participant::Question, uint64_t> open_since_;  // a position in the replication stream
   int64_t warned_ms_ = 0, recent_until_ms_ = 0, cluster_was_ok_ms_ = 0;
   Turns turns_;
-  Claims claims_{services_};
+  Claims claims_;
   std::unique_ptr<Preview> preview_;  // from its first use
 };
 
