@@ -105,10 +105,11 @@ struct CommandOutcome {
   AddToStatistics(services, session, row, {.calls = 1, .usec = is_whole ? duration_us : 0, .latency_us = duration_us});
   if (outcome.failure != CommandContext::Failure::kNone) [[unlikely]]
     RecordFailure(context, outcome.failure == CommandContext::Failure::kNew);
-  // The slow log lists a request across shards with its waits (proxy/cross_slot/accounting.h). Its limit of -1 (off)
-  // converts to the largest value.
-  if (is_whole && static_cast<uint64_t>(duration_us) >= static_cast<uint64_t>(services.config.slowlog_log_slower_than))
-      [[unlikely]]
+  // The slow log has an entry with the waits for each request across shards (proxy/cross_slot/accounting.h).
+  const bool is_listed = !is_whole && session.transaction.running == 0;
+  // A limit of -1 (off) converts to the largest value.
+  if (!is_listed &&
+      static_cast<uint64_t>(duration_us) >= static_cast<uint64_t>(services.config.slowlog_log_slower_than)) [[unlikely]]
     LogIfSlow(context, duration_us);
   if (client.kind != SessionKind::kNormal) return;
   if (const bool is_due = services.activity.sampler.Count(1); is_due || duration_us >= RequestSampler::kSlowUs)

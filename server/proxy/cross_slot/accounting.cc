@@ -14,7 +14,7 @@
 
 namespace tessera::proxy::cross_slot {
 
-void CountCommands(Client& client, const Plan& plan, size_t shards) {
+void CountCommands(Client& client, const Plan& plan, size_t shards, bool is_exec) {
   using Failure = CommandContext::Failure;
   Services& services = client.services();
   ++services.stats.cross_slot_commands;
@@ -23,6 +23,7 @@ void CountCommands(Client& client, const Plan& plan, size_t shards) {
   // The owners track the keys for the client, so this node must not.
   transactions::DetachedSession detached(client.session());
   Session& session = detached.session;
+  session.transaction.running = is_exec ? plan.commands.size() : 0;
   for (const Command& command : plan.commands) {
     if (!command.pieces.empty() || command.reply.empty()) continue;
     session.db = command.db;

@@ -375,7 +375,7 @@ class Driver final : public Operation {
   void Finish(std::string_view reply) {
     assert(state_ != State::kFinished);
     state_ = State::kFinished;
-    CountCommands(client_, *plan_, shards_.all().size());
+    CountCommands(client_, *plan_, shards_.all().size(), is_exec());
     LogIfSlow(client_, is_exec() ? "EXEC" : plan_->commands[0].argv[0], *plan_, shards_.all().size(), began_us_);
     proxy_.CountSlotsUsedTogether(plan_->slots);
     for (const Command& command : plan_->commands)
