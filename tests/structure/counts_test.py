@@ -27,6 +27,15 @@ COUNTS = {
     ),
     "holders of Services": (51, r"^ *(const )?Services[&*] services_?( = \w+)?;", "references to the components that the class needs"),
     "direct calls of PeerClient": (15, r"peers_?\.(Call|CallAll|Connect)\(", "server/cluster/shards/shards.h"),
+    "updates of a command's statistics": (1, r"stats\.Of\(|stats\.per_command\[", "server/execution/command_accounting.h"),
+    "walks that follow SELECT": (1, r"selects_database\(\)\) db\b", "FollowSelect"),
+    "walks of the queued commands": (8, r"(: |_of\()[\w.()]*transaction(\.|->)commands\b", "server/execution/footprint.h"),
+    "calls of FindKeys and FindRoutedKeys": (16, r"\bFind(Routed)?Keys\((?!const )", "server/rows/request_keys.h"),
+    "parsers of COPY's DB option and SORT's patterns": (
+        3,
+        r"(EqualsIgnoreCase|SameName)\(argv_?\[i\], \"(?i:db|by)\"\)",
+        "server/rows/request_keys.h",
+    ),
     "starts of a thread": (15, r"\bSpawn(Thread|Task)\((?!Work )", "the threads of server/threads/"),
 }
 

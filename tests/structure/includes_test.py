@@ -33,6 +33,20 @@ def test_a_part_of_the_cluster_includes_only_lower_parts():
     assert [(path, other) for path in sources("cluster") for other in includes(path) if level(other) > level(path)] == []
 
 
+def test_a_group_of_the_server_includes_only_lower_groups():
+    """The architecture page lists the groups. Only the tools use the files at the top of server/, which build a whole server."""
+    drawing = re.search(r"^    tools .*?\n\n", read("docs/internals/architecture.md"), re.M | re.S)[0]
+    groups = [re.split(r"  +", line.strip())[1:] for line in reversed(drawing.strip().splitlines())]
+    levels = {folder: level for level, folders in enumerate(groups) for folder in folders}
+    assert (len(groups), len(levels)) == (8, 27)
+    assert set(levels) == {path.split("/")[1] for path in sources("server") if path.count("/") > 1}
+
+    def level(path):
+        return levels.get(path.split("/")[1], levels["tools"]) if path.startswith("server/") else 0
+
+    assert [(path, other) for path in sources("server") for other in includes(path) if level(other) > level(path)] == []
+
+
 def test_only_the_core_sees_its_private_state():
     outside = [
         path for folder in ("cluster", "server", "tests", "bench") for path in sources(folder) if not path.startswith("cluster/core")
