@@ -5,10 +5,10 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <cstdlib>
 #include <limits>
 
+#include "cluster/base/text.h"
 #include "protocol/args.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
@@ -40,8 +40,8 @@ namespace {
 constexpr int64_t kRetryMs = 1000;
 // After a refusal that will not change by itself; doubled from one to the next.
 constexpr int64_t kRetryRefusedMs = 10'000, kRetryRefusedMaxMs = 320'000;
-// No answer during the handshake, and no head of an image, is longer.
-constexpr size_t kLineMax = 4096;
+constexpr size_t kHandshakeLineMax = 4096;
+constexpr size_t kImageHeaderMax = 4096;
 // The link stops reading when so much of the stream waits for tiering-dir.
 constexpr size_t kWaitingBytesMax = 1 << 20;
 // An offset that can still grow for as long as anybody lives.
@@ -50,13 +50,6 @@ constexpr int64_t kOffsetMax = INT64_MAX / 2;
 bool IsReplicationId(std::string_view text) {
   return text.size() == 40 &&
          std::all_of(text.begin(), text.end(), [](char c) { return std::isxdigit(static_cast<unsigned char>(c)); });
-}
-
-// All of the text must be a number from 0 on.
-template <typename N>
-bool ReadNumber(std::string_view text, N& number) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() && number >= 0;
 }
 
 // Nothing is saved, so that the files keep a state from before the datasets began to differ.
@@ -395,18 +388,13 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
           !IsErrorOf(line, ErrorKind::kMisconf))  // its disk fails: the more reason to take the data from it
         return Drop(fmt::format("Error reply to PING from master: '{}'", line)), false;
       log::Notice("Master replied to PING, replication can continue...");
-      NextStep(Step::kAuth);
-      return true;
+      break;
     case Step::kAuth:
       // Without masterauth, a cluster node has only tried its own password. The primary may need none.
-      if (refused && services_.in_cluster() && services_.config.masterauth.empty() &&
-          !IsErrorOf(line, ErrorKind::kWrongPass)) {
-        NextStep(Step::kIdentity);
-        return true;
-      }
+      if (services_.in_cluster() && services_.config.masterauth.empty() && !IsErrorOf(line, ErrorKind::kWrongPass))
+        break;
       if (refused) return Drop(fmt::format("Unable to AUTH to MASTER: {} (see masterauth)", line)), false;
-      NextStep(Step::kIdentity);
-      return true;
+      break;
     case Step::kIdentity:
       if (line[0] == '$') return true;  // the id is the next line
       // An ACL user for replication may be refused; then the address has to do.
@@ -414,33 +402,24 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
         return Drop("a standalone server responds at the primary's address"), false;
       if (!refused && line != node_id_)
         return Drop(fmt::format("node {} responds at that address, not the primary {}", line, node_id_)), false;
-      NextStep(Step::kPort);
-      return true;
-    case Step::kPort:
-      NextStep(Step::kAddress);
-      return true;
-    case Step::kAddress:
-      NextStep(Step::kCapabilities);
-      return true;
+      break;
     case Step::kCapabilities:
       if (std::exchange(primary_databases_, line) != line)
         CompareDatabases(fmt::format("Primary {}:{}", host_, port_), DatabasesIn(line.substr(line.find(' ') + 1)),
                          services_.keyspace.database_count());
-      NextStep(Step::kVersion);
-      return true;
-    case Step::kVersion:
-      NextStep(Step::kDeployment);
-      return true;
+      break;
     case Step::kDeployment:
       deployment_id_ = line.starts_with("+OK ") ? line.substr(4) : "";
-      NextStep(Step::kFieldExpiry);
-      return true;
+      break;
     case Step::kFieldExpiry:
       fields_live_for_ever_ = IsErrorOf(line, ErrorKind::kUnknownCommand);
-      NextStep(Step::kPsync);
-      return true;
-    case Step::kPsync:
       break;
+    default:
+      break;
+  }
+  if (step_ != Step::kPsync) {
+    NextStep(static_cast<Step>(static_cast<int>(step_) + 1));
+    return true;
   }
   if (replication_.failover().giving_way()) {
     // It may have become the primary when the link broke, before its answer was here.
@@ -458,8 +437,8 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     int64_t next = stream_.offset() + 1;
     // The reply to DATA-OFFSET may name another offset, but never one that would repeat a change.
     if (const size_t space = id.find(' '); space != std::string_view::npos && !node_id_.empty() &&
-                                           ReadNumber(id.substr(space + 1), next) && next > stream_.data_offset() &&
-                                           next <= kOffsetMax)
+                                           cluster::ParseNumber(id.substr(space + 1), next) && next >= 0 &&
+                                           next > stream_.data_offset() && next <= kOffsetMax)
       id = id.substr(0, space);
     if (!id.empty() && !IsReplicationId(id)) return Drop(fmt::format("unintelligible answer '{}'", line)), false;
     log::Notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization from offset {}.", next);
@@ -473,7 +452,7 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     const size_t space = rest.find(' ');
     new_id_ = rest.substr(0, space);
     if (space == std::string_view::npos || !IsReplicationId(new_id_) ||
-        !ReadNumber(rest.substr(space + 1), new_offset_) || new_offset_ > kOffsetMax)
+        !cluster::ParseNumber(rest.substr(space + 1), new_offset_) || new_offset_ < 0 || new_offset_ > kOffsetMax)
       return Drop(fmt::format("unintelligible answer '{}'", line)), false;
     log::Notice("Full resync from master: {}:{}", new_id_, new_offset_);
     state_ = State::kReceiving;
@@ -496,7 +475,7 @@ void PrimaryLink::Received(std::string_view bytes) {
   (online() ? unapplied_ : input_).append(bytes);
   while (state_ == State::kHandshake) {
     const size_t end = input_.find('\n');
-    if (std::min(end, input_.size()) > kLineMax) return Drop("the reply is too long");
+    if (std::min(end, input_.size()) > kHandshakeLineMax) return Drop("the reply is too long");
     if (end == std::string::npos) return;
     std::string line = input_.substr(0, end);
     input_.erase(0, end + 1);
@@ -513,7 +492,7 @@ void PrimaryLink::Received(std::string_view bytes) {
 bool PrimaryLink::ReadImageHeader() {
   while (!input_.empty() && (input_[0] == '\n' || input_[0] == '\r')) input_.erase(0, 1);
   const size_t end = input_.find('\n');
-  if (std::min(end, input_.size()) > kLineMax) return Drop("expected an RDB, got an unterminated line"), false;
+  if (std::min(end, input_.size()) > kImageHeaderMax) return Drop("expected an RDB, got an unterminated line"), false;
   if (end == std::string::npos) return false;
   std::string line = input_.substr(0, end);
   input_.erase(0, end + 1);
