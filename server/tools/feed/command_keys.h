@@ -7,10 +7,9 @@
 #include "protocol/ascii.h"
 #include "server/all_types.h"
 #include "server/tools/feed/batch.h"
+#include "server/tools/restore/key_encoder.h"
 
 namespace tessera::tools {
-
-using Words = std::vector<std::string_view>;
 
 inline bool DeletesKeys(std::string_view command_name) {
   return protocol::EqualsIgnoreCase(command_name, "DEL") || protocol::EqualsIgnoreCase(command_name, "UNLINK");

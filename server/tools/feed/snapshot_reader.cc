@@ -2,7 +2,6 @@
 
 #include "cluster/base/slot.h"
 #include "cluster/base/text.h"
-#include "protocol/number.h"
 #include "server/tools/backup/rdb_file.h"
 #include "server/tools/restore/split_rules.h"
 
@@ -38,39 +37,12 @@ Error SnapshotReader::OnRecord(const RdbRecord& record) {
 }
 
 void SnapshotReader::WriteKey(const RdbRecord& record, const store::Object* object) {
-  const std::string_view key = record.entry.key;
-  const cluster::Slot slot = cluster::SlotOf(key);
+  const cluster::Slot slot = cluster::SlotOf(record.entry.key);
   const auto db = static_cast<int>(record.database);
-  const bool expires = record.entry.expiry_ms != persistence::kNoExpiry;
-  char digits[protocol::kMaxIntegerChars];
-  const std::string_view expiry =
-      expires ? std::string_view(digits, protocol::WriteInt64(std::max<int64_t>(record.entry.expiry_ms, 1), digits))
-              : "0";
-  on_key_(db, key);
-  if (object == nullptr && record.value.size() < kFullBatchBytes) {
-    command_ = {"SET", key, record.value};
-    if (expires) command_.insert(command_.end(), {"PXAT", expiry});
-    return on_command_(slot, db, command_);
-  }
-  if (encoder_.Dump(record, object)) {
-    command_ = {"RESTORE", key, expiry, encoder_.payload(), "ABSTTL", "REPLACE"};
-    return on_command_(SplitRules::AreIn(record, object) ? copy::kSeveralSlots : slot, db, command_);
-  }
-  on_command_(slot, db, {"UNLINK", key});
-  if (object == nullptr) {
-    // The last piece comes first, so that the target allocates the string once.
-    for (size_t end = record.value.size(), begin; end > 0; end = begin) {
-      begin = end - std::min(end, kFullBatchBytes);
-      on_command_(slot, db, {"SETRANGE", key, std::to_string(begin), record.value.substr(begin, end - begin)});
-    }
-    if (expires) on_command_(slot, db, {"PEXPIREAT", key, expiry});
-    return;
-  }
-  static_cast<void>(KeyEncoder::ForEachPart(record, object, [&](const std::string& transaction) {
-    for (const Command& part : KeyEncoder::CommandsIn(transaction))
-      if (part[0] != "MULTI" && part[0] != "EXEC") on_command_(slot, db, {part.begin(), part.end()});
-    return Error();
-  }));
+  on_key_(db, record.entry.key);
+  if (const Words& command = encoder_.Encode(record, object, KeyEncoder::IfExists::kReplace); !command.empty())
+    return on_command_(SplitRules::AreIn(record, object) ? copy::kSeveralSlots : slot, db, command);
+  KeyEncoder::ReplaceInParts(record, object, [&](const Words& part) { on_command_(slot, db, part); });
 }
 
 void SnapshotReader::WriteDefinitions() {

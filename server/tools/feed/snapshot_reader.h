@@ -39,7 +39,6 @@ class SnapshotReader {
   ValueBuilder values_{options_.config(), AllTypes(), 0};
   Definitions definitions_{options_.config()};
   KeyEncoder encoder_{{}};
-  Words command_;
   SnapshotTransfer transfer_{
       {values_, [this](const persistence::RdbReader& reader) { return OnRecord(reader.record()); }}};
   SourcePosition position_ = {.offset = -1};

@@ -1,6 +1,7 @@
 #include "server/tools/restore/key_encoder.h"
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "persistence/rdb/dump.h"
@@ -14,9 +15,34 @@ namespace {
 
 // A longer RESTORE would block the server for too long.
 constexpr uint64_t kPayloadBytesMax = 32 << 20;
-constexpr size_t kTransactionBytes = 256 << 10;
+constexpr size_t kTransactionBytes = 256 << 10, kStringPartBytes = 128 << 10;
+
+// For RESTORE, 0 means that the key does not expire.
+std::string ExpiryArgument(const persistence::EntryHeader& entry) {
+  return std::to_string(entry.expiry_ms == persistence::kNoExpiry ? 0 : std::max<int64_t>(entry.expiry_ms, 1));
+}
 
 }  // namespace
+
+const Words& KeyEncoder::Encode(const persistence::RdbRecord& record, const store::Object* object, IfExists if_exists) {
+  const persistence::EntryHeader& entry = record.entry;
+  const bool replaces = if_exists == IfExists::kReplace;
+  const bool has_usage = !replaces && (entry.frequency || entry.idle_seconds);
+  expiry_ = ExpiryArgument(entry);
+  command_.clear();
+  // SET needs no payload, but it cannot carry the LFU counter or the idle time.
+  if (replaces && !has_usage && object == nullptr && record.value.size() < kStringPartBytes) {
+    command_ = {"SET", entry.key, record.value};
+    if (entry.expiry_ms != persistence::kNoExpiry) command_.insert(command_.end(), {"PXAT", expiry_});
+  } else if (Dump(record, object)) {
+    command_ = {"RESTORE", entry.key, expiry_, payload_, "ABSTTL"};
+    if (replaces) command_.emplace_back("REPLACE");
+    if (!has_usage) return command_;
+    usage_ = std::to_string(entry.frequency ? *entry.frequency : std::min<uint64_t>(*entry.idle_seconds, INT32_MAX));
+    command_.insert(command_.end(), {entry.frequency ? "FREQ" : "IDLETIME", usage_});
+  }
+  return command_;
+}
 
 bool KeyEncoder::Dump(const persistence::RdbRecord& record, const store::Object* object) {
   using persistence::FieldExpiryWords;
@@ -68,7 +94,29 @@ std::vector<Command> KeyEncoder::CommandsIn(std::string_view transaction) {
     for (protocol::Reply& word : array.elements) command.push_back(std::move(word.text));
     transaction.remove_prefix(consumed);
   }
+  assert(transaction.empty());
   return commands;
+}
+
+void KeyEncoder::ReplaceInParts(const persistence::RdbRecord& record, const store::Object* object,
+                                const std::function<void(const Words&)>& on_command) {
+  const std::string_view key = record.entry.key;
+  on_command({"UNLINK", key});
+  if (object == nullptr) {
+    assert(!record.value.empty());
+    // The last piece comes first, so that the target allocates the string once.
+    for (size_t end = record.value.size(), begin; end > 0; end = begin) {
+      begin = end - std::min(end, kStringPartBytes);
+      on_command({"SETRANGE", key, std::to_string(begin), record.value.substr(begin, end - begin)});
+    }
+    if (record.entry.expiry_ms != persistence::kNoExpiry) on_command({"PEXPIREAT", key, ExpiryArgument(record.entry)});
+    return;
+  }
+  static_cast<void>(ForEachPart(record, object, [&](const std::string& transaction) {
+    for (const Command& part : CommandsIn(transaction))
+      if (part[0] != "MULTI" && part[0] != "EXEC") on_command({part.begin(), part.end()});
+    return Error();
+  }));
 }
 
 }  // namespace tessera::tools

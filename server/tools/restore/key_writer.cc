@@ -23,16 +23,9 @@ bool KeyWriter::OnReply(const Router::Request& request, const Reply& reply) {
 }
 
 Error KeyWriter::Write(const persistence::RdbRecord& record, const store::Object* object) {
-  if (!encoder_.Dump(record, object)) return WriteInParts(record, object);
-  const persistence::EntryHeader& entry = record.entry;
-  const std::string expiry = std::to_string(entry.expiry_ms == persistence::kNoExpiry ? 0 : entry.expiry_ms);
-  const bool has_usage = entry.frequency || entry.idle_seconds;
-  const std::string usage = std::to_string(
-      entry.frequency ? *entry.frequency : std::min<uint64_t>(entry.idle_seconds.value_or(0), INT32_MAX));
-  const std::string_view command[] = {
-      "RESTORE", entry.key, expiry, encoder_.payload(), "ABSTTL", entry.frequency ? "FREQ" : "IDLETIME", usage};
-  const auto words = std::span(command).first(has_usage ? 7 : 5);
-  Router::Request request = {std::string(entry.key), record.database, {}};
+  const Words& words = encoder_.Encode(record, object, KeyEncoder::IfExists::kFail);
+  if (words.empty()) return WriteInParts(record, object);
+  Router::Request request = {std::string(record.entry.key), record.database, {}};
   request.commands.reserve(protocol::RequestBytes(words));
   protocol::AppendCommand(words, &request.commands);
   return router_.Add(std::move(request));

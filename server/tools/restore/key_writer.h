@@ -1,4 +1,4 @@
-// Turns the keys of an RDB file into commands, and sends them. A key that exists already is left as it is.
+// Sends the keys of an RDB file to their nodes. A key that exists already is left as it is.
 #pragma once
 
 #include <cstdint>
