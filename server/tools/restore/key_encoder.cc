@@ -27,7 +27,7 @@ std::string ExpiryArgument(const persistence::EntryHeader& entry) {
 const Words& KeyEncoder::Encode(const persistence::RdbRecord& record, const store::Object* object, IfExists if_exists) {
   const persistence::EntryHeader& entry = record.entry;
   const bool replaces = if_exists == IfExists::kReplace;
-  const bool has_usage = !replaces && (entry.frequency || entry.idle_seconds);
+  const bool has_usage = entry.frequency || entry.idle_seconds;
   expiry_ = ExpiryArgument(entry);
   command_.clear();
   // SET needs no payload, but it cannot carry the LFU counter or the idle time.
