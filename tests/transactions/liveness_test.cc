@@ -4,16 +4,24 @@
 
 #include <cstdlib>
 
+#include "cluster/transactions/pause.h"
 #include "tests/transactions/primary.h"
 
 namespace tessera::cluster::transactions {
 namespace {
 
-enum class Sickness : uint8_t { kStutteringEntry, kStutteringShard, kPausedShard, kDeadReplicaOfDecider };
+enum class Sickness : uint8_t {
+  kStutteringEntry,
+  kStutteringShard,
+  kPausedShard,
+  kDeadReplicaOfDecider,
+  kStalledEntry
+};
 // A run can leave one out, to show that the checks notice it.
-enum class Rule : uint8_t { kNone, kTurnsGoFirst, kRoutes, kRefuseWhilePaused, kRefuseWhenOverdue };
+enum class Rule : uint8_t { kNone, kTurnsGoFirst, kRoutes, kRefuseWhilePaused, kRefuseWhenOverdue, kRetreat };
 
-// Slot N belongs to shard N % 3. The sick transactions use the slots 0 and 1.
+// Slot N belongs to shard N % 3. The sick transactions use the slots 0 and 1. A stalled entry node has one
+// transaction, on the slots 1 and 2, and stops after its first lock.
 class SickRun {
  public:
   SickRun(uint64_t seed, Sickness sickness, Rule omitted) : random_(seed), sickness_(sickness), omitted_(omitted) {
@@ -22,15 +30,18 @@ class SickRun {
 
   // Returns the first violation, or an empty string.
   std::string Run() {
-    for (uint64_t client = 0; client < 20; ++client)
+    if (sickness_ == Sickness::kStalledEntry) Transact({1, 2}, kSick, [] {});
+    for (uint64_t client = 0; client < 20 && sickness_ != Sickness::kStalledEntry; ++client)
       Repeat("", kRunMs, [=, this](const Task& done) { Transact({0, 1}, kSick + client % 2, done); });
     // A turn that waits for a prepared record is refused when that is overdue.
     const Millis turn_ms = kLeaseMs * 4 / 3 + 5 * kTickMs;
     Repeat("a command on the decider", kSickHoldMs + kLeaseMs / 8, [this](const Task& done) { TakeTurn({0}, done); });
     Repeat("a command on the prepared shard", turn_ms, [this](const Task& done) { TakeTurn({1}, done); });
     Repeat("a command on all keys", turn_ms, [this](const Task& done) { TakeTurn({1, 4}, done); });
-    Repeat("a transaction on a shared slot", kLeaseMs, [this](const Task& done) { Transact({0, 2}, 1, done); });
+    const Millis shared_ms = sickness_ == Sickness::kStalledEntry ? kLeaseMs / 8 : kLeaseMs;
+    Repeat("a transaction on a shared slot", shared_ms, [this](const Task& done) { Transact({0, 2}, 1, done); });
     Repeat("a transaction on other slots", kLeaseMs / 8, [this](const Task& done) { Transact({4, 5}, 2, done); });
+    Repeat("a pause of all shards", 2 * kLeaseMs, [this](const Task& done) { PauseAll(done); });
     while (scheduler_.HasTaskBefore(kRunMs)) scheduler_.RunOne();
     return violation_;
   }
@@ -49,6 +60,12 @@ class SickRun {
     Task done;
     Coordinator coordinator = {Coordinator::Kind::kWrites, 2};
     std::vector<Result> results = {};
+  };
+
+  struct Pauser {
+    Task done;
+    Pause pause{Pause::Kind::kRequired};
+    Id id = {};  // of its locks since it has last resumed the shards
   };
 
   bool Has(Rule rule) const { return rule != omitted_; }
@@ -97,6 +114,33 @@ class SickRun {
     });
   }
 
+  void PauseAll(const Task& done) {
+    Pauser& pauser = pausers_.emplace_back(Pauser{done});
+    Resume(pauser);
+    Carry(pauser, pauser.pause.Begin({{"0", ""}, {"1", ""}, {"2", ""}}));
+  }
+
+  void Resume(Pauser& pauser) {
+    for (Primary& node : shards_) node.participant.Release(pauser.id);
+    pauser.id = std::to_string(++last_id_);
+  }
+
+  void Carry(Pauser& pauser, Pause::Step step) {
+    const auto first = static_cast<Slot>(step.shard);
+    const std::vector<Slot> slots = {first, static_cast<Slot>(first + 3)};
+    Primary& node = OwnerOf(first);
+    const bool ends = step.verb != Pause::Step::Verb::kPause || IsStuck(node, slots);
+    if (step.resumes_first || ends) Resume(pauser);
+    if (ends) return pauser.done();
+    const auto answer = [this, &pauser, has_answered = std::make_shared<bool>()](Pause::Result result) {
+      if (std::exchange(*has_answered, true)) return;
+      scheduler_.After(1, [this, &pauser, result] { Carry(pauser, pauser.pause.Advance(result)); });
+    };
+    if (step.patience_ms != 0 && Has(Rule::kRetreat))
+      scheduler_.After(step.patience_ms, [answer] { answer(Pause::Result::kBusy); });
+    node.Lock(pauser.id, {.slots = slots, .mode = Mode::kPause}, [answer] { answer(Pause::Result::kPaused); });
+  }
+
   void Transact(std::vector<Slot> slots, uint64_t route, const Task& done) {
     Advance(transactions_.emplace_back(Transaction{std::to_string(++last_id_), std::move(slots), route, done}));
   }
@@ -122,6 +166,7 @@ class SickRun {
       Advance(transaction);
     };
     const bool is_sick = transaction.route >= kSick;
+    if (is_sick && sickness_ == Sickness::kStalledEntry && step.shard == 1) return;
     if (is_sick && sickness_ == Sickness::kPausedShard && step.shard == 1) {
       if (step.locks && Has(Rule::kRefuseWhilePaused)) answer(false);
       return;
@@ -158,6 +203,7 @@ class SickRun {
   const Rule omitted_;
   std::deque<Primary> shards_;
   std::deque<Transaction> transactions_;
+  std::deque<Pauser> pausers_;
   uint64_t last_id_ = 0;
   bool has_begun_ = false;
   std::string violation_;
@@ -165,8 +211,8 @@ class SickRun {
 
 TEST(Liveness, RequestsThatNeedNoSickNodeEndInTime) {
   const char* seeds = std::getenv("TESSERA_SEEDS");
-  for (uint64_t seed = 1; seed <= (seeds != nullptr ? std::stoull(seeds) : 4); ++seed)
-    EXPECT_EQ(SickRun(seed, static_cast<Sickness>(seed % 4), Rule::kNone).Run(), "") << "seed " << seed;
+  for (uint64_t seed = 1; seed <= (seeds != nullptr ? std::stoull(seeds) : 5); ++seed)
+    EXPECT_EQ(SickRun(seed, static_cast<Sickness>(seed % 5), Rule::kNone).Run(), "") << "seed " << seed;
 }
 
 TEST(Liveness, FailsWithoutEachRule) {
@@ -174,6 +220,7 @@ TEST(Liveness, FailsWithoutEachRule) {
   EXPECT_NE(SickRun(1, Sickness::kPausedShard, Rule::kRefuseWhilePaused).Run(), "");
   EXPECT_NE(SickRun(1, Sickness::kDeadReplicaOfDecider, Rule::kRefuseWhenOverdue).Run(), "");
   EXPECT_NE(SickRun(1, Sickness::kStutteringEntry, Rule::kTurnsGoFirst).Run(), "");
+  EXPECT_EQ(SickRun(1, Sickness::kStalledEntry, Rule::kRetreat).Run(), "a transaction on a shared slot");
 }
 
 }  // namespace
