@@ -1,6 +1,7 @@
 // DBSIZE, KEYS and FLUSHALL reach the shards at different moments, so they could see or delete a part of a transaction.
+#include "cluster/transactions/pause.h"
+
 #include "protocol/request_writer.h"
-#include "server/config/config.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/operation.h"
 #include "server/proxy/forwarding.h"
@@ -8,9 +9,11 @@
 namespace tessera::proxy::cross_slot {
 namespace {
 
-class Pause final : public Operation {
+using cluster::transactions::Pause;
+
+class PausedCommand final : public Operation {
  public:
-  Pause(const Request& request, void (*forward)(const Request& request))
+  PausedCommand(const Request& request, void (*forward)(const Request& request))
       : Operation(request), kept_(request), forward_(forward) {}
 
  private:
@@ -20,57 +23,44 @@ class Pause final : public Operation {
     for (const auto& [id, link] : proxy_.links().all())
       if (link->owns_slots()) slots.push_back(static_cast<cluster::Slot>(link->first_slot));
     if (slots.size() < 2) return forward_(kept_.request);
-    const Error error = shards_.Assign(proxy_.links(), slots, {});
-    if (error) {
-      RetryOrFail(error.text());
-    } else {
-      PauseShard(0);
-    }
+    if (const Error error = shards_.Assign(proxy_.links(), slots, {})) return RetryOrFail(error.text());
+    std::vector<Pause::Shard> ids;
+    for (const Shard& shard : shards_.all()) ids.emplace_back(shard.node->shard.view(), shard.node->id.view());
+    Carry(pause_.Begin(ids));
   }
 
-  void PauseShard(size_t index) {
-    if (index == shards_.all().size()) {
+  void Carry(Pause::Step step) {
+    if (step.resumes_first) client_.queue().SendToAll(Directive::kAbandon);
+    if (step.verb == Pause::Step::Verb::kProceed) {
       client_.queue().SendWhenEmpty(Directive::kAbandon);
       return forward_(kept_.request);
     }
-    const bool is_brief = index != 0 && !has_waited_alone_ && shards_.all()[index].node->has_version_3();
-    Send({PauseOf(index, is_brief)}, [this, index](std::span<Part> answered) {
-      if (!protocol::IsRawError(answered[0].reply)) return PauseShard(index + 1);
-      client_.queue().SendToAll(Directive::kAbandon);
-      const std::string_view error = protocol::RawText(answered[0].reply);
-      error == transactions::kLockedByOther ? WaitAlone(index) : RetryOrFail(error);
-    });
-  }
-
-  // That shard has a slow transaction, and those of the earlier shards must not wait for it. The next attempt keeps its
-  // pauses in any case, or further slow transactions could starve it.
-  void WaitAlone(size_t index) {
-    has_waited_alone_ = true;
-    Send({PauseOf(index, /*is_brief=*/false)}, [this](std::span<Part> answered) {
-      client_.queue().SendToAll(Directive::kAbandon);
-      protocol::IsRawError(answered[0].reply) ? RetryOrFail(protocol::RawText(answered[0].reply)) : Attempt();
-    });
-  }
-
-  Part PauseOf(size_t index, bool is_brief) {
-    Part part = BeginStep(shards_.all()[index]);
-    const std::string patience_ms = std::to_string(PatienceMs(services_.config.cluster_node_timeout));
+    const Shard& shard = shards_.all()[step.shard];
+    const bool is_brief = step.patience_ms != 0 && shard.node->has_version_3();
+    Part part = BeginStep(shard);
+    const std::string patience_ms = std::to_string(step.patience_ms);
     const std::string_view words[] = {"CLUSTER", "TXN", "PAUSE", "WITHIN", patience_ms};
     protocol::AppendCommand(Argv(words).first(is_brief ? 5 : 3), &part.request);
-    return part;
+    Send({std::move(part)}, [this, is_brief](std::span<Part> answered) {
+      if (!protocol::IsRawError(answered[0].reply)) return Carry(pause_.Advance(Pause::Result::kPaused));
+      const std::string_view error = protocol::RawText(answered[0].reply);
+      if (is_brief && error == transactions::kLockedByOther) return Carry(pause_.Advance(Pause::Result::kBusy));
+      client_.queue().SendToAll(Directive::kAbandon);
+      RetryOrFail(error);
+    });
   }
 
   void Fail(std::string_view error) override { client_.session().reply.Error(error); }
 
   const KeptRequest kept_;
   void (*const forward_)(const Request& request);
-  bool has_waited_alone_ = false;
+  Pause pause_{Pause::Kind::kRequired};
 };
 
 }  // namespace
 
 void RunBetweenTransactions(const Request& request, void (*forward)(const Request& request)) {
-  std::make_shared<Pause>(request, forward)->Start();
+  std::make_shared<PausedCommand>(request, forward)->Start();
 }
 
 }  // namespace tessera::proxy::cross_slot
