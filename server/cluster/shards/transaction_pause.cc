@@ -1,6 +1,7 @@
 #include "server/cluster/shards/transaction_pause.h"
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "cluster/core.h"
@@ -8,23 +9,22 @@
 
 namespace tessera::shards {
 
-TransactionPause::TransactionPause(Shards& shards, int64_t patience_ms, std::function<void()> done)
+TransactionPause::TransactionPause(Shards& shards, int64_t limit_ms, std::function<void()> done)
     : shards_(shards),
       loop_(shards.loop()),
       id_(shards.NewId()),
       began_ms_(loop_.now().mono_ms()),
-      patience_ms_(patience_ms),
+      deadline_ms_(began_ms_ + limit_ms),
       done_(std::move(done)),
       primaries_(shards.OtherPrimaries().reachable) {
   const cluster::Core& core = shards.core();
   if (core.me().is(cluster::kPrimary)) primaries_.push_back(core.self());
-  // Transactions lock the shards in the same order, so there is no deadlock.
-  std::ranges::sort(primaries_, {},
-                    [&core](const cluster::NodeId& id) { return std::pair(core.Find(id.view())->shard_id, id); });
-  AskAfter(0);
+  std::vector<Pause::Shard> ids;
+  for (const cluster::NodeId& id : primaries_) ids.emplace_back(core.Find(id.view())->shard_id.view(), id.view());
+  timer_ = loop_.After(0, [this, step = pause_.Begin(ids)] { Carry(step); });
 }
 
-TransactionPause::~TransactionPause() {
+void TransactionPause::Resume() {
   std::vector<Request> requests;
   requests.reserve(primaries_.size());
   for (const cluster::NodeId& node : primaries_) requests.push_back(RequestTo(node, "RESUME"));
@@ -41,13 +41,20 @@ Request TransactionPause::RequestTo(const cluster::NodeId& node, const char* ver
   return {node, {{"CLUSTER", "TXN", verb, id_}}};
 }
 
-void TransactionPause::AskAfter(int64_t delay_ms) {
-  timer_ = loop_.After(delay_ms, [this] { Ask(); });
+void TransactionPause::Carry(Pause::Step step) {
+  step_ = step;
+  step_began_ms_ = loop_.now().mono_ms();
+  if (step.resumes_first) {
+    Resume();
+    id_ = shards_.NewId();  // a late RESUME must not end the new locks
+    began_ms_ = step_began_ms_;
+    paused_.clear();
+  }
+  step.verb == Pause::Step::Verb::kProceed ? std::exchange(done_, nullptr)() : Ask();
 }
 
 void TransactionPause::Ask() {
-  if (next_ == primaries_.size()) return std::exchange(done_, nullptr)();
-  Request pause = RequestTo(primaries_[next_], "PAUSE");
+  Request pause = RequestTo(primaries_[step_.shard], "PAUSE");
   // A node without slots matters only while it imports one. If it hangs, it must not hold up the others.
   constexpr int64_t kSpareTimeoutMs = 100;
   if (const cluster::NodeView* node = shards_.core().Find(pause.node.view()); node != nullptr && node->slot_count == 0)
@@ -61,14 +68,16 @@ void TransactionPause::Ask() {
 
 void TransactionPause::OnResponse(const Response& response) {
   constexpr int64_t kPollMsMax = 20;
-  const bool has_paused = !response.error && response.replies[0].integer == 1;
-  const int64_t waited_ms = loop_.now().mono_ms() - began_ms_;
+  assert(response.node == primaries_[step_.shard]);
+  if (!response.error && response.replies[0].integer == 1) {
+    paused_.insert(response.node);
+    return Carry(pause_.Advance(Pause::Result::kPaused));
+  }
+  const int64_t now_ms = loop_.now().mono_ms(), waited_ms = now_ms - step_began_ms_;
+  if (response.error || now_ms >= deadline_ms_) return Carry(pause_.Advance(Pause::Result::kSkipped));
+  if (step_.patience_ms != 0 && waited_ms >= step_.patience_ms) return Carry(pause_.Advance(Pause::Result::kBusy));
   // The request keeps its place in the shard's queue.
-  if (!response.error && !has_paused && waited_ms < patience_ms_)
-    return AskAfter(std::min(1 + waited_ms / 8, kPollMsMax));
-  if (has_paused) paused_.insert(response.node);
-  ++next_;
-  Ask();
+  timer_ = loop_.After(std::min(1 + waited_ms / 8, kPollMsMax), [this] { Ask(); });
 }
 
 }  // namespace tessera::shards

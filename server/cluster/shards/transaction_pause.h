@@ -9,32 +9,38 @@
 #include <string>
 #include <vector>
 
+#include "cluster/transactions/pause.h"
 #include "server/cluster/shards/shards.h"
 
 namespace tessera::shards {
 
 class TransactionPause {
  public:
-  // `done` is called from the loop, when each primary has paused or has failed to within `patience_ms`.
-  TransactionPause(Shards& shards, int64_t patience_ms, std::function<void()> done);
+  // `done` is called from the loop, when each primary has paused or has failed to within `limit_ms`.
+  TransactionPause(Shards& shards, int64_t limit_ms, std::function<void()> done);
   TransactionPause(const TransactionPause&) = delete;
-  ~TransactionPause();
+  ~TransactionPause() { Resume(); }
 
   bool Covers(const cluster::NodeId& node) const;
 
  private:
+  using Pause = cluster::transactions::Pause;
+
   Request RequestTo(const cluster::NodeId& node, const char* verb) const;
-  void AskAfter(int64_t delay_ms);
+  void Resume();
+  void Carry(Pause::Step step);
   void Ask();
   void OnResponse(const Response& response);
 
   Shards& shards_;
   EventLoop& loop_;
-  const std::string id_;
-  const int64_t began_ms_, patience_ms_;
+  std::string id_;
+  int64_t began_ms_, step_began_ms_ = 0;
+  const int64_t deadline_ms_;
   std::function<void()> done_;
   std::vector<cluster::NodeId> primaries_;
-  size_t next_ = 0;
+  Pause pause_{Pause::Kind::kRequired};
+  Pause::Step step_;
   std::set<cluster::NodeId> paused_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
   std::unique_ptr<EventLoop::Timer> timer_;
