@@ -93,9 +93,16 @@ class Backup {
     Primaries primaries = endpoint_.Locate();
     if (primaries.error) return primaries.error;
     if (std::exchange(was_busy_, false)) std::this_thread::sleep_for(kRestAfterPause);
-    TransactionPause pause;
-    obstacle_.clear();
-    if (Error error = pause.Begin(primaries, obstacle_); error || !obstacle_.empty()) return error;
+    TransactionPause::Nodes proxied;  // a cluster without a proxy-port needs no pause
+    for (const Primary& primary : primaries.reached)
+      if (primary.info.Has("proxy_open_transactions")) proxied[primary.view.id] = primary.connection.get();
+    TransactionPause pause(TransactionPause::Pause::Kind::kRequired);
+    if (const Error error = pause.Begin(proxied)) {
+      obstacle_ = error.text();
+      return error.code() == ErrorCode::kTryAgain ? Error() : error;
+    }
+    if (pause.is_on())
+      for (Primary& primary : primaries.reached) primary.Refresh();
     obstacle_ = primaries.missing.empty() ? "there is no owner, or the owner keeps changing" : primaries.missing;
     std::vector<SlotView> views;
     for (const Primary& primary : primaries.reached) views.push_back(primary.view);

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "server/tools/deployment/primaries.h"
+#include "server/tools/deployment/transaction_pause.h"
 #include "server/tools/progress.h"
 
 namespace tessera::tools {
@@ -27,18 +28,17 @@ class MarkPause {
  private:
   struct Node {
     Address address;
-    std::unique_ptr<Connection> connection = {};  // closing it ends the pause, or the wait for one
-    std::string shard_id = {};
-    bool is_paused = false, is_recent = false;
+    std::unique_ptr<Connection> connection = {};  // null until the first pause that includes this node
+    bool is_recent = false;
   };
-  bool PauseAll();
-  bool Call(Node& node, std::initializer_list<std::string_view> command, Reply& reply);
+  bool is_forbidden() const { return !pause_.warning().empty(); }
 
   const Connector& connector_;
   Progress& progress_;
   std::map<std::string, Node> nodes_;  // by node ID
   int64_t period_ = 0, done_period_ = 0;
-  bool is_forbidden_ = false;
+  // A transaction may be waiting for a failover, and the feed must not wait with it.
+  TransactionPause pause_{TransactionPause::Pause::Kind::kOptional};
 };
 
 }  // namespace tessera::tools
