@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cassert>
 #include <cstring>
 #include <span>
 #include <utility>
@@ -14,13 +15,12 @@
 #include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
-#include "server/execution/read_run.h"
 #include "server/frontend/frontend.h"
 #include "server/proxy/proxy.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/requests/end_session.h"
-#include "server/requests/request_batch.h"
+#include "server/requests/input_loop.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {
@@ -253,58 +253,45 @@ void Connection::Process(ReadBuffers& input) {
   reader_.ParseAhead(input.bytes, from, trusted ? kRequestsAhead : 1, input.requests);
 }
 
-[[gnu::always_inline]] inline bool Connection::ExecuteBatch(RequestBatch& batch, int64_t yield_us) {
+[[gnu::always_inline]] inline bool Connection::ParseOrYield(ReadBuffers& input, size_t from) {
+  if (from > kRequestBytesPerIteration) {
+    Resume();
+    return false;
+  }
+  if (!std::exchange(input.parsed, false)) Parse(input, from);
+  return true;
+}
+
+size_t Connection::Execute(ReadBuffers& input) {
   Services& services = frontend_.services();
   Dispatcher& dispatcher = services.dispatcher;
   const Now& iteration_start = frontend_.loop().now();
-  while (batch.Next(session_.db)) {
-    if (!MayRun(batch.argv())) [[unlikely]]
+  dispatcher.CatchUp(iteration_start.mono_us);
+  const int64_t begin_us = dispatcher.last_us();
+  const auto parse = [&](size_t from) {
+    if (!ParseOrYield(input, from)) return false;
+    if (input.bytes.size() > kBytesPerRead) CountInput(input.requests.allocated());
+    return true;
+  };
+  const auto execute = [&](std::span<const std::string_view> argv, ReadRun* run, bool is_inline) {
+    if (!MayRun(argv)) [[unlikely]]
       return false;
-    const store::Keyspace::PreparedKey prepared(services.keyspace, batch.key());
-    ReadRun run = batch.FollowingRun();
-    session_.inline_request = batch.is_inline();
-    const auto outcome = dispatcher.Execute(session_, batch.argv(), dispatcher.UnixMs(iteration_start),
-                                            run.empty() || is_restricted_ ? nullptr : &run);
-    if (outcome == Dispatcher::Outcome::kPostponed) return false;
-    batch.MarkExecuted(1 + run.executed());
+    session_.inline_request = is_inline;
+    return dispatcher.Execute(session_, argv, dispatcher.UnixMs(iteration_start), is_restricted_ ? nullptr : run) !=
+           Dispatcher::Outcome::kPostponed;
+  };
+  const auto may_continue = [&, yield_us = begin_us + kModulePipelineUs] {
     if (!MayProcess()) return false;
     if (dispatcher.last_us() > yield_us && session_.last_command != nullptr &&
         session_.last_command->group == Group::kModule) [[unlikely]] {
       Resume();
       return false;
     }
-  }
-  return true;
-}
-
-size_t Connection::Execute(ReadBuffers& input) {
-  Services& services = frontend_.services();
-  services.dispatcher.CatchUp(frontend_.loop().now().mono_us);
-  const int64_t begin_us = services.dispatcher.last_us();
-  size_t used = 0;
-  while (used < input.bytes.size() && MayProcess()) {
-    if (used > kRequestBytesPerIteration) {
-      Resume();
-      break;
-    }
-    if (!std::exchange(input.parsed, false)) Parse(input, used);
-    if (input.bytes.size() > kBytesPerRead) CountInput(input.requests.allocated());
-    RequestBatch batch(input, services.keyspace, session_.db);
-    const bool completed = ExecuteBatch(batch, begin_us + kModulePipelineUs);
-    used = batch.position();
-    if (!completed) {
-      batch.ReadValuesAhead(services.value_waits, session_);
-      reader_.Rewind();
-      break;
-    }
-    if (!input.requests.protocol_error.empty()) {
-      RejectInput(input.requests.protocol_error);
-      used = input.bytes.size();
-    }
-    if (input.requests.incomplete) break;
-  }
-  if (session_.kind == SessionKind::kNormal)
-    frontend_.import_pacer_.OnClientRequests(begin_us, services.dispatcher.last_us());
+    return true;
+  };
+  const InputResult result = RunInput(services, session_, reader_, input, parse, execute, may_continue);
+  const size_t used = result.is_malformed ? RejectInput(input) : result.used;
+  if (session_.kind == SessionKind::kNormal) frontend_.import_pacer_.OnClientRequests(begin_us, dispatcher.last_us());
   if (!session_.out.empty()) {
     frontend_.ScheduleFlush(*this);
     CheckOutputLimit(frontend_.loop().now().mono_ms());
@@ -314,28 +301,15 @@ size_t Connection::Execute(ReadBuffers& input) {
 
 [[gnu::noinline]] size_t Connection::Forward(ReadBuffers& input) {
   frontend_.services().dispatcher.CatchUp(frontend_.loop().now().mono_us);
-  const ParsedRequests& requests = input.requests;
-  size_t used = 0;
-  for (bool more = true; more && used < input.bytes.size(); more = !requests.incomplete) {
-    if (used > kRequestBytesPerIteration) {
-      Resume();
-      break;
-    }
-    if (!std::exchange(input.parsed, false)) Parse(input, used);
-    size_t started = 0;
-    while (started < requests.count && MayProcess() && MayRun(requests.argv[started]) &&
-           proxy_->Execute(requests.argv[started]))
-      ++started;
-    used = started == 0 ? requests.begin : requests.ends[started - 1];
-    if (started < requests.count || !MayProcess() || (!requests.protocol_error.empty() && !proxy_->AwaitReplies())) {
-      reader_.Rewind();
-      break;
-    }
-    if (!requests.protocol_error.empty()) {
-      RejectInput(requests.protocol_error);
-      used = input.bytes.size();
-    }
-  }
+  const auto parse = [&](size_t from) { return ParseOrYield(input, from); };
+  const auto forward = [this](const auto& argv, ReadRun*, bool) { return MayRun(argv) && proxy_->Execute(argv); };
+  const auto may_continue = [this] { return MayProcess(); };
+  auto [used, is_malformed] =
+      RunInput</*kIsLocal=*/false>(frontend_.services(), session_, reader_, input, parse, forward, may_continue);
+  if (is_malformed && proxy_->AwaitReplies())
+    used = RejectInput(input);
+  else if (is_malformed)
+    reader_.Rewind();
   proxy_->SendRequests();
   if (!session_.out.empty()) frontend_.ScheduleFlush(*this);
   return used;
@@ -368,10 +342,13 @@ void Connection::BecomeLinkFrom(std::string_view node_id) {
   frontend_.EnsureProxy().AcceptLink(cluster::NodeId(*link_from_), {fd(), stream_});
 }
 
-[[gnu::noinline]] void Connection::RejectInput(const std::string& protocol_error) {
+[[gnu::noinline]] size_t Connection::RejectInput(const ReadBuffers& input) {
+  const std::string& protocol_error = input.requests.protocol_error;
+  assert(!protocol_error.empty());
   log::Verbose("Protocol error from client {} ({}): {}", session_.id, session_.peer, protocol_error);
   session_.reply.Error("ERR " + protocol_error);
   CloseAfterReply();
+  return input.bytes.size();
 }
 
 void Connection::CloseAfterReply() {

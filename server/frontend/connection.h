@@ -1,7 +1,7 @@
 // One client's socket and session. Reads requests, passes them to the dispatcher, and sends the replies.
 //
 // Input: a readable socket is read once per loop iteration (byte_stream.h), and the bytes are split into requests
-// (request_reader.h). Their keys are prefetched, and they are executed in order (request_batch.h).
+// (request_reader.h). Their keys are prefetched, and they are executed in order (input_loop.h).
 // Output: replies collect in the session's buffer. They are sent at the end of the iteration, a limited amount per
 // client, once the reply barrier releases them (connection_output.cc).
 //
@@ -26,7 +26,6 @@
 namespace tessera {
 
 class Frontend;
-class RequestBatch;
 namespace proxy {
 class Client;
 }
@@ -98,13 +97,12 @@ class Connection final : public SessionLink,
   std::span<char> PrepareRead(std::span<char> shared);
   void Read(ReadBuffers& input);
   void Parse(ReadBuffers& input, size_t from);
+  bool ParseOrYield(ReadBuffers& input, size_t from);
   // Executes as much of the input as is allowed now, and buffers the rest.
   void Process(ReadBuffers& input);
   void ProcessBuffered();
   // Returns the number of bytes consumed.
   size_t Execute(ReadBuffers& input);
-  // Returns false if it had to stop because the client was postponed, blocked or closed.
-  bool ExecuteBatch(RequestBatch& batch, int64_t yield_us);
   // Refuses the command if the connection is beyond maxclients, and the reserve is not meant for it.
   bool MayRun(std::span<const std::string_view> argv) { return !is_restricted_ || MayRunInReserve(argv); }
   bool MayRunInReserve(std::span<const std::string_view> argv);
@@ -115,7 +113,7 @@ class Connection final : public SessionLink,
   void EndAfterLastReply();
   // Updates the memory that the client's unexecuted requests count for.
   void CountInput(size_t argument_bytes = 0);
-  void RejectInput(const std::string& protocol_error);
+  size_t RejectInput(const ReadBuffers& input);  // consumes all of it
   bool MayProcess();
   // How many bytes of output may leave now.
   size_t Sendable();

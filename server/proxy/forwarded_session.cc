@@ -28,7 +28,7 @@
 #include "server/records/stats.h"
 #include "server/replication/replication.h"
 #include "server/requests/end_session.h"
-#include "server/requests/request_batch.h"
+#include "server/requests/input_loop.h"
 #include "server/scripting/scripts.h"
 
 namespace tessera::proxy {
@@ -83,7 +83,7 @@ void ForwardedSession::Run(ReadBuffers& buffers) {
   running_ = true;
   buffers.bytes = std::string_view(input_).substr(input_used_);
   const uint64_t published = links_.receipts().published(), first_byte = session_.network_out + session_.out.size();
-  input_used_ += ExecuteInput(buffers);
+  if (MayRun()) input_used_ += ExecuteInput(buffers);
   if (links_.receipts().published() != published) AwaitReceipts(first_byte);
   running_ = false;
   if (input_used_ > input_.size() / 2) Consume(input_, std::exchange(input_used_, 0), kInputBytesKept);
@@ -107,34 +107,24 @@ size_t ForwardedSession::ExecuteInput(ReadBuffers& buffers) {
   Dispatcher& dispatcher = services_.dispatcher;
   dispatcher.CatchUp(links_.loop().now().mono_us);
   const int64_t until_us = dispatcher.last_us() + kRunUsMax;
-  size_t used = 0;
-  while (used < buffers.bytes.size() && MayRun()) {
-    reader_.ParseAhead(buffers.bytes, used, kRequestsAhead, buffers.requests);
-    RequestBatch batch(buffers, services_.keyspace, PrefetchDb());
-    while (batch.Next(PrefetchDb())) {
-      const store::Keyspace::PreparedKey prepared(services_.keyspace, batch.key());
-      ReadRun run = batch.FollowingRun();
-      const bool must_yield = dispatcher.last_us() > until_us;
-      if (must_yield) Resume();
-      if (must_yield || !MayRun() || !Execute(batch.argv(), run.empty() ? nullptr : &run)) {
-        batch.ReadValuesAhead(services_.value_waits, session_);
-        reader_.Rewind();
-        return batch.position();
-      }
-      batch.MarkExecuted(1 + run.executed());
-    }
-    used = batch.position();
-    if (!buffers.requests.protocol_error.empty()) End(Frame::kKill);
-    if (buffers.requests.incomplete) break;
-  }
-  return used;
+  const auto parse = [&](size_t from) {
+    reader_.ParseAhead(buffers.bytes, from, kRequestsAhead, buffers.requests);
+    return true;
+  };
+  const auto execute = [this](Argv argv, ReadRun* run, bool) { return Execute(argv, run); };
+  const auto may_continue = [&] {
+    if (dispatcher.last_us() <= until_us) return MayRun();
+    Resume();
+    return false;
+  };
+  const InputResult result = RunInput(services_, session_, reader_, buffers, parse, execute, may_continue);
+  if (result.is_malformed) End(Frame::kKill);
+  return result.used;
 }
 
 bool ForwardedSession::AwaitsValues() const {
   return services_.value_waits != nullptr && services_.value_waits->IsWaiting(session_);
 }
-
-int ForwardedSession::PrefetchDb() const { return std::min(session_.db, services_.keyspace.database_count() - 1); }
 
 bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
   if (argv[0].empty()) {

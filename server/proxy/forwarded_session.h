@@ -65,7 +65,6 @@ class ForwardedSession final : public SessionLink,
 
   bool MayRun() const;
   bool AwaitsValues() const;  // from tiering-dir
-  int PrefetchDb() const;     // the entry node may have more databases
   size_t ExecuteInput(ReadBuffers& buffers);
   // Returns false if the request is postponed.
   bool Execute(Argv argv, ReadRun* run);
