@@ -4,6 +4,7 @@
 #include "server/all_types.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/failover_group.h"
+#include "server/cluster/migration/redis_slot_source.h"
 #include "server/cluster/migration/slot_exports.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
@@ -111,7 +112,10 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
   keyspace.AddObserver(&watches);
   if (config.has_bus()) bus = std::make_unique<ClusterShell>(loop, files, services, stream);
   services.bus = bus.get();
-  if (config.cluster_enabled) services.cluster = bus.get();
+  if (config.cluster_enabled) {
+    services.cluster = bus.get();
+    bus->imports().set_open_link(OpenRedisSlotSource);
+  }
   if (config.in_group()) services.group = &bus->group();
   types.Start(services, loop);
 }

@@ -16,12 +16,11 @@
 namespace tessera {
 
 RedisSlotSource::RedisSlotSource(EventLoop& loop, Services& services, const SlotMigration& job,
-                                 const cluster::NodeView& source, Failed failed)
+                                 const cluster::NodeView& source)
     : loop_(loop),
       services_(services),
       task_(job.id),
       source_(source),
-      failed_(std::move(failed)),
       session_(services.clients.NextId(), SessionKind::kSlotSource) {
   session_.link = this;
   session_.peer = fmt::format("{}:{}", source.endpoint.ip, source.endpoint.port);
@@ -29,21 +28,20 @@ RedisSlotSource::RedisSlotSource(EventLoop& loop, Services& services, const Slot
   services.clients.Add(session_);
   std::vector<std::string> sync = {"CLUSTER", "SYNCSLOTS", "SYNC", task_};
   AppendRanges(job.slots, sync);
-  Open(main_, {{"CLUSTER", "SYNCSLOTS", "CONF", "NODE-ID", services.cluster->core().self().str()}, std::move(sync)});
+  Connect(main_, {{"CLUSTER", "SYNCSLOTS", "CONF", "NODE-ID", services.cluster->core().self().str()}, std::move(sync)});
 }
 
-RedisSlotSource::~RedisSlotSource() {
-  *alive_ = false;
-  services_.clients.Remove(session_);
-}
+RedisSlotSource::~RedisSlotSource() { services_.clients.Remove(session_); }
 
-void RedisSlotSource::Open(Channel& channel, const std::vector<std::vector<std::string>>& commands) {
+void RedisSlotSource::Fail(std::string_view why) { services_.cluster->imports().Fail(session_, why); }
+
+void RedisSlotSource::Connect(Channel& channel, const std::vector<std::vector<std::string>>& commands) {
   const config::Config& config = services_.config;
   PeerConnection::Events events;
   events.received = [this, &channel](std::string_view bytes) { Received(channel, bytes); };
   events.closed = [this, &channel](const std::string& reason) {
     // The source closes the snapshot's connection when all is sent.
-    if (&channel == &main_ || !channel.handshake.empty()) failed_("Connection lost to source: " + reason);
+    if (&channel == &main_ || !channel.handshake.empty()) Fail("Connection lost to source: " + reason);
   };
   channel.link = services_.peers.Connect(ClientPortOf(source_.endpoint, config),
                                          {.timeout_ms = config.repl_timeout * 1000}, std::move(events));
@@ -57,7 +55,7 @@ void RedisSlotSource::Open(Channel& channel, const std::vector<std::vector<std::
 void RedisSlotSource::ContinueHandshake(Channel& channel) {
   channel.link->Send(channel.handshake.front());
   channel.link->Await(1, [this, &channel](const protocol::Reply& reply) {
-    if (reply.IsError()) return failed_(fmt::format("The source refused: -{}", reply.text));
+    if (reply.IsError()) return Fail(fmt::format("The source refused: -{}", reply.text));
     channel.handshake.pop_front();
     if (!channel.handshake.empty()) return ContinueHandshake(channel);
     if (&channel == &snapshot_) {
@@ -65,7 +63,7 @@ void RedisSlotSource::ContinueHandshake(Channel& channel) {
       return;
     }
     main_.link->PauseReading(true);
-    Open(snapshot_, {{"CLUSTER", "SYNCSLOTS", "RDBCHANNEL", task_}});
+    Connect(snapshot_, {{"CLUSTER", "SYNCSLOTS", "RDBCHANNEL", task_}});
   });
 }
 
@@ -81,11 +79,11 @@ void RedisSlotSource::Execute(Channel& channel) {
   services_.dispatcher.CatchUp(loop_.now().mono_us);
   std::vector<std::string_view> argv;
   size_t used = 0;
-  const auto alive = alive_;
-  while (*alive && !ended_) {
+  const auto self = shared_from_this();  // a command may end the job that owns this object
+  while (!ended_) {
     const auto result = channel.parser.Parse(std::string_view(channel.input).substr(used), argv);
     if (result.status == Status::kNeedMore) break;
-    if (result.status == Status::kError) return failed_(result.error);
+    if (result.status == Status::kError) return Fail(result.error);
     if (result.status == Status::kCommand &&
         services_.dispatcher.Execute(session_, argv, loop_.now().unix_ms) == Dispatcher::Outcome::kPostponed) {
       channel.parser.Reset();
@@ -93,15 +91,16 @@ void RedisSlotSource::Execute(Channel& channel) {
     }
     used += result.consumed;
   }
-  if (!*alive) return;
   channel.executed += used;
   channel.input.erase(0, used);
 }
 
 void RedisSlotSource::Resume() {
-  loop_.Post([this, alive = alive_] {
+  loop_.Post([this, weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
     for (Channel* channel : {&snapshot_, &main_})
-      if (*alive && channel->executes && !channel->input.empty()) Execute(*channel);
+      if (channel->executes && !channel->input.empty()) Execute(*channel);
   });
 }
 

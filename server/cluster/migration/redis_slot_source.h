@@ -14,33 +14,28 @@
 
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "cluster/core.h"
 #include "protocol/resp_parser.h"
 #include "server/clients/session.h"
-#include "server/cluster/migration/slot_migration.h"
-#include "server/execution/services.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/net/peer_connection.h"
 
 namespace tessera {
 
-class RedisSlotSource final : public SessionLink {
+class RedisSlotSource final : public ImportLink,
+                              public SessionLink,
+                              public std::enable_shared_from_this<RedisSlotSource> {
  public:
-  using Failed = std::function<void(std::string_view why)>;
-  RedisSlotSource(EventLoop& loop, Services& services, const SlotMigration& job, const cluster::NodeView& source,
-                  Failed failed);
+  RedisSlotSource(EventLoop& loop, Services& services, const SlotMigration& job, const cluster::NodeView& source);
   ~RedisSlotSource() override;
 
-  Session& session() { return session_; }
-  // All of the snapshot is here: what has changed since is read now.
-  void SnapshotArrived();
-  // How much of it is done; the source goes by that.
-  void Acknowledge();
+  Session& session() override { return session_; }
+  void SnapshotArrived() override;
+  void Acknowledge() override;
 
  private:
   struct Channel {
@@ -51,10 +46,11 @@ class RedisSlotSource final : public SessionLink {
     protocol::RequestParser parser = {};
     uint64_t executed = 0;  // bytes
   };
-  void Open(Channel& channel, const std::vector<std::vector<std::string>>& commands);
+  void Connect(Channel& channel, const std::vector<std::vector<std::string>>& commands);
   void Received(Channel& channel, std::string_view bytes);
   void ContinueHandshake(Channel& channel);
   void Execute(Channel& channel);
+  void Fail(std::string_view why);
   // SessionLink
   void OutputPending() override {}
   void CloseAfterReply() override;
@@ -66,11 +62,14 @@ class RedisSlotSource final : public SessionLink {
   Services& services_;
   const std::string task_;
   const cluster::NodeView source_;
-  Failed failed_;
   Session session_;
   Channel main_, snapshot_;
   bool ended_ = false;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
+
+inline std::shared_ptr<ImportLink> OpenRedisSlotSource(EventLoop& loop, Services& services, const SlotMigration& job,
+                                                       const cluster::NodeView& source) {
+  return std::make_shared<RedisSlotSource>(loop, services, job, source);
+}
 
 }  // namespace tessera

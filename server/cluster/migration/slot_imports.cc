@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 #include "cluster/base/slot.h"
@@ -16,7 +17,6 @@
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/migration_checksum.h"
-#include "server/cluster/migration/redis_slot_source.h"
 #include "server/cluster/migration/slot_replicas.h"
 #include "server/cluster/peer_request.h"
 #include "server/config/config.h"
@@ -56,8 +56,8 @@ struct SlotImports::Job {
   // The offset of our own stream that the replicas have to confirm, and since when.
   int64_t confirm_offset = 0, confirm_since_ms = 0;
   std::unique_ptr<EventLoop::Timer> timer = nullptr;
-  std::unique_ptr<PeerCall> request = nullptr;       // to the source, should this node have asked first
-  std::unique_ptr<RedisSlotSource> redis = nullptr;  // ... and the source be one of Redis 8
+  std::unique_ptr<PeerCall> request = nullptr;  // to the source, should this node have asked first
+  std::shared_ptr<ImportLink> redis = nullptr;  // ... and the source be one of Redis 8
   MigrationChecksum checksum = {}, checksum_before_command = {};
   uint64_t input_bytes = 0;  // of the source's session, at the last Cron
 
@@ -106,8 +106,8 @@ std::shared_ptr<SlotMigration> SlotImports::Request(const cluster::SlotSet& slot
   Job& job = *jobs_.emplace_back(
       std::make_unique<Job>(Job{.record = record, .session_id = 0, .heard_ms = loop_.now().mono_ms()}));
   if (!source.internal_secret.empty()) {  // a node of Redis 8, which is called by the target
-    job.redis = std::make_unique<RedisSlotSource>(
-        loop_, services_, *record, source, [this, &job](std::string_view why) { End(job, State::kFailed, why); });
+    assert(open_link_ != nullptr);
+    job.redis = open_link_(loop_, services_, *record, source);
     Begin(job, job.redis->session());
     return record;
   }

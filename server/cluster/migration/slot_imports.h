@@ -34,10 +34,23 @@ class Session;
 // The command that announces the start of a migration.
 std::vector<std::string> EstablishCommand(const SlotMigration& job);
 
+// The connections to a source of Redis 8, which the target opens. requests/redis_slot_source.h implements them.
+class ImportLink {
+ public:
+  using Open = std::shared_ptr<ImportLink> (*)(EventLoop&, Services&, const SlotMigration&, const cluster::NodeView&);
+  virtual ~ImportLink() = default;
+  virtual Session& session() = 0;
+  // Starts to read the changes that follow the snapshot.
+  virtual void SnapshotArrived() = 0;
+  // Reports to the source how many of these changes are applied.
+  virtual void Acknowledge() = 0;
+};
+
 class SlotImports final : public store::ChangeObserver {
  public:
   SlotImports(EventLoop& loop, Services& services, SlotMigrationLog& log);
   ~SlotImports() override;
+  void set_open_link(ImportLink::Open open) { open_link_ = open; }
 
   // Asks the owner of the slots to send them.
   std::shared_ptr<SlotMigration> Request(const cluster::SlotSet& slots, const cluster::NodeView& source);
@@ -141,6 +154,7 @@ class SlotImports final : public store::ChangeObserver {
   EventLoop& loop_;
   Services& services_;
   SlotMigrationLog& log_;
+  ImportLink::Open open_link_ = nullptr;
   std::list<std::unique_ptr<Job>> jobs_;
   std::vector<Refused> refused_;
   std::list<std::shared_ptr<SlotMigration>> replicated_;  // of our primary, or from before a restart
