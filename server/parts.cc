@@ -4,12 +4,12 @@
 #include "server/all_types.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/failover_group.h"
-#include "server/cluster/migration/redis_slot_source.h"
 #include "server/cluster/migration/slot_exports.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/execution/value_waits.h"
 #include "server/memory/tiering/tiering.h"
+#include "server/requests/redis_slot_source.h"
 #include "server/threads/workers.h"
 
 namespace tessera {

@@ -1,4 +1,4 @@
-#include "server/cluster/migration/redis_slot_source.h"
+#include "server/requests/redis_slot_source.h"
 
 #include <fmt/format.h>
 
