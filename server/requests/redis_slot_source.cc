@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <cassert>
 #include <utility>
 
 #include "protocol/request_writer.h"
@@ -12,6 +13,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
+#include "server/requests/input_loop.h"
 
 namespace tessera {
 
@@ -75,24 +77,23 @@ void RedisSlotSource::Received(Channel& channel, std::string_view bytes) {
 }
 
 void RedisSlotSource::Execute(Channel& channel) {
-  using Status = protocol::ParseResult::Status;
-  services_.dispatcher.CatchUp(loop_.now().mono_us);
-  std::vector<std::string_view> argv;
-  size_t used = 0;
+  assert(channel.executes);
+  if (ended_) return;
   const auto self = shared_from_this();  // a command may end the job that owns this object
-  while (!ended_) {
-    const auto result = channel.parser.Parse(std::string_view(channel.input).substr(used), argv);
-    if (result.status == Status::kNeedMore) break;
-    if (result.status == Status::kError) return Fail(result.error);
-    if (result.status == Status::kCommand &&
-        services_.dispatcher.Execute(session_, argv, loop_.now().unix_ms) == Dispatcher::Outcome::kPostponed) {
-      channel.parser.Reset();
-      break;
-    }
-    used += result.consumed;
-  }
-  channel.executed += used;
-  channel.input.erase(0, used);
+  services_.dispatcher.CatchUp(loop_.now().mono_us);
+  buffers_.bytes = channel.input;
+  const auto parse = [&](size_t from) {
+    channel.reader.ParseAhead(buffers_.bytes, from, kRequestsAhead, buffers_.requests);
+    return true;
+  };
+  const auto execute = [this](std::span<const std::string_view> argv, ReadRun*, bool) {
+    return services_.dispatcher.Execute(session_, argv, loop_.now().unix_ms) != Dispatcher::Outcome::kPostponed;
+  };
+  const InputResult result =
+      RunInput(services_, session_, channel.reader, buffers_, parse, execute, [this] { return !ended_; });
+  if (result.is_malformed) return Fail(buffers_.requests.protocol_error);
+  channel.executed += result.used;
+  channel.input.erase(0, result.used);
 }
 
 void RedisSlotSource::Resume() {

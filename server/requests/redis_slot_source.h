@@ -19,10 +19,10 @@
 #include <string_view>
 #include <vector>
 
-#include "protocol/resp_parser.h"
 #include "server/clients/session.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/net/peer_connection.h"
+#include "server/requests/request_reader.h"
 
 namespace tessera {
 
@@ -43,7 +43,7 @@ class RedisSlotSource final : public ImportLink,
     std::string input = {};
     std::deque<std::string> handshake = {};  // commands without a reply yet; only the first has been sent
     bool executes = false;                   // its input, as opposed to keeping it for later
-    protocol::RequestParser parser = {};
+    RequestReader reader = {};
     uint64_t executed = 0;  // bytes
   };
   void Connect(Channel& channel, const std::vector<std::vector<std::string>>& commands);
@@ -64,6 +64,7 @@ class RedisSlotSource final : public ImportLink,
   const cluster::NodeView source_;
   Session session_;
   Channel main_, snapshot_;
+  ReadBuffers buffers_;
   bool ended_ = false;
 };
 
