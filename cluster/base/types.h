@@ -30,6 +30,21 @@ inline constexpr int kBusPortOffset = 10000;
 inline size_t FirstSlot(const SlotSet& set) { return set._Find_first(); }
 inline size_t NextSlot(const SlotSet& set, size_t slot) { return set._Find_next(slot); }
 
+template <typename Visit>
+void ForEachSlot(const SlotSet& set, const Visit& visit) {
+  for (size_t slot = FirstSlot(set); slot < kSlotCount; slot = NextSlot(set, slot)) visit(static_cast<Slot>(slot));
+}
+
+// Passes the first and the last slot of each range, in ascending order.
+template <typename Visit>
+void ForEachRange(const SlotSet& set, const Visit& visit) {
+  const SlotSet others = ~set;
+  for (size_t first = FirstSlot(set), last = 0; first < kSlotCount; first = NextSlot(set, last)) {
+    last = NextSlot(others, first) - 1;
+    visit(static_cast<Slot>(first), static_cast<Slot>(last));
+  }
+}
+
 // 40 lower-case hex digits; names a node or a shard for life. All zero bytes = none.
 class NodeId {
  public:

@@ -27,12 +27,7 @@ uint64_t DigestOf(const InSyncRecord& record) {
 
 std::string TransferText(const SlotTransfer& transfer) {
   std::string text = fmt::format("{}:{}:{}", static_cast<int>(transfer.step), transfer.offer, transfer.shard.view());
-  const SlotSet others = ~transfer.slots;
-  for (size_t first = transfer.slots._Find_first(); first < kSlotCount;) {
-    const size_t end = others._Find_next(first);
-    text += fmt::format(":{}-{}", first, end - 1);
-    first = transfer.slots._Find_next(end - 1);
-  }
+  ForEachRange(transfer.slots, [&](Slot first, Slot last) { text += fmt::format(":{}-{}", first, last); });
   return text;
 }
 

@@ -24,8 +24,7 @@ void Core::Impl::TakeOverPrimary() {
   if (copy.state() == CopyState::kForeign) emptied = ~slots;
   BecomeKnownPrimary(&me());
   ReconcileReplication();
-  for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot))
-    AssignSlot(static_cast<Slot>(slot), &me());
+  ForEachSlot(slots, [&](Slot slot) { AssignSlot(slot, &me()); });
   Emit(Notice("Took over {} slots from {} with config epoch {}; announcing it to all nodes", slots.count(),
               NodeName(*old), me().config_epoch));
   UpdateState();

@@ -205,8 +205,7 @@ void Core::Impl::UnassignSlot(Slot slot) {
 
 int Core::Impl::UnassignSlotsOf(NodeView* node) {
   const SlotSet slots = node->slots;
-  for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot))
-    UnassignSlot(static_cast<Slot>(slot));
+  ForEachSlot(slots, [&](Slot slot) { UnassignSlot(slot); });
   return static_cast<int>(slots.count());
 }
 

@@ -32,15 +32,12 @@ constexpr FlagName kFlagNames[] = {
     {kFail, "fail"},     {kHandshake, "handshake"}, {kNoAddress, "noaddr"}, {kNoFailover, "nofailover"}};
 
 void AppendSlotRanges(std::string& text, const SlotSet& slots) {
-  const SlotSet others = ~slots;
-  for (size_t from = FirstSlot(slots); from < kSlotCount;) {
-    const size_t to = NextSlot(others, from) - 1;
+  ForEachRange(slots, [&](Slot from, Slot to) {
     if (from == to)
       fmt::format_to(std::back_inserter(text), " {}", from);
     else
       fmt::format_to(std::back_inserter(text), " {}-{}", from, to);
-    from = NextSlot(slots, to);
-  }
+  });
 }
 
 std::string ParseAddress(std::string_view field, bool tls_cluster, NodeView& node) {
@@ -96,13 +93,10 @@ std::string ParseAddress(std::string_view field, bool tls_cluster, NodeView& nod
 // "1-5,7"
 std::string RangesText(const SlotSet& slots) {
   std::string text;
-  for (size_t first = FirstSlot(slots); first < kSlotCount;) {
-    size_t last = first;
-    while (last + 1 < kSlotCount && slots.test(last + 1)) ++last;
+  ForEachRange(slots, [&](Slot first, Slot last) {
     text += fmt::format("{}{}", text.empty() ? "" : ",", first);
     if (last != first) text += fmt::format("-{}", last);
-    first = NextSlot(slots, last);
-  }
+  });
   return text;
 }
 

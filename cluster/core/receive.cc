@@ -305,8 +305,7 @@ void Core::Impl::LearnRole(Received& r) {
     if (same_shard && newer && moved.any()) {
       BecomeKnownPrimary(primary);
       primary->config_epoch = h.config_epoch;
-      for (size_t slot = FirstSlot(moved); slot < kSlotCount; slot = NextSlot(moved, slot))
-        AssignSlot(static_cast<Slot>(slot), primary);
+      ForEachSlot(moved, [&](Slot slot) { AssignSlot(slot, primary); });
       WantDurableSave();
     }
   }

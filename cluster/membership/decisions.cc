@@ -4,8 +4,7 @@ namespace tessera::cluster {
 
 decide::TakeSlots decide::Take(const SlotSet& slots) {
   TakeSlots take;
-  for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot))
-    take.slots.push_back(static_cast<Slot>(slot));
+  ForEachSlot(slots, [&](Slot slot) { take.slots.push_back(slot); });
   return take;
 }
 

@@ -37,7 +37,7 @@ void SlotImports::Hide(const cluster::SlotSet& slots, bool hidden) {
     foreign_ |= slots;
   else
     foreign_ &= ~slots;
-  ForEachSlot(slots, [&](uint16_t slot) { services_.keyspace.HideSlot(slot, hidden); });
+  cluster::ForEachSlot(slots, [&](uint16_t slot) { services_.keyspace.HideSlot(slot, hidden); });
 }
 
 // ---- propagation to replicas and the AOF
@@ -81,7 +81,7 @@ void SlotImports::OnReplicatedEnd(std::string_view id, bool succeeded) {
 
 uint64_t SlotImports::CountKeys(const cluster::SlotSet& slots) const {
   uint64_t keys = 0;
-  ForEachSlot(slots, [&](uint16_t slot) { keys += services_.keyspace.CountInSlot(slot); });
+  cluster::ForEachSlot(slots, [&](uint16_t slot) { keys += services_.keyspace.CountInSlot(slot); });
   return keys;
 }
 
@@ -98,7 +98,7 @@ SlotImports::DropStatistics SlotImports::drop_statistics() const {
 void SlotImports::Drop(const cluster::SlotSet& slots, const cluster::NodeId& owner) {
   const uint64_t keys = CountKeys(slots);
   if (keys <= kKeysDroppedAtOnce) {
-    ForEachSlot(slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
+    cluster::ForEachSlot(slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
     if (keys != 0) log::Notice("Dropped {} keys of slots that now belong to another node", keys);
     return;
   }
@@ -144,7 +144,7 @@ void SlotImports::DropLeftovers() {
 void SlotImports::FinishDropping(const cluster::SlotSet& slots) {
   dropping_.remove_if([&](const Dropping& one) {
     if ((one.job->slots & slots).none()) return false;
-    ForEachSlot(one.job->slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
+    cluster::ForEachSlot(one.job->slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
     EndDropping(one);
     return true;
   });

@@ -463,7 +463,8 @@ void SlotExports::HoldAnew() {
       holding_ ? (written_before & ~written_later_) | (served_before & ~served_later_) : written_before;
   if (!holding_) requests.Release({Obstacle::Reason::kHandOver});
   if (freed.none()) return;
-  ForEachSlot(freed, [&](uint16_t slot) { requests.Release({Obstacle::Reason::kHandOver, std::to_string(slot)}); });
+  cluster::ForEachSlot(freed,
+                       [&](uint16_t slot) { requests.Release({Obstacle::Reason::kHandOver, std::to_string(slot)}); });
 }
 
 bool SlotExports::IsExporting(cluster::Slot slot) const {

@@ -183,7 +183,7 @@ std::string SlotImports::Accept(Session& session, SlotMigration job) {
   if (!core.me().is(cluster::kPrimary)) return "ERR Slot migration can only be used on primary nodes.";
   if (job.source == core.self()) return "ERR Source node is target node itself";
   bool owned = true, open = false;
-  ForEachSlot(job.slots, [&](uint16_t slot) {
+  cluster::ForEachSlot(job.slots, [&](uint16_t slot) {
     const cluster::NodeView* owner = core.OwnerOf(slot);
     owned &= owner != nullptr && owner->id == job.source;
     open |= core.ImportingFrom(slot) != nullptr;
@@ -211,7 +211,7 @@ std::string SlotImports::Accept(Session& session, SlotMigration job) {
 void SlotImports::Begin(Job& job, Session& session) {
   SlotMigration& record = *job.record;
   FinishDropping(record.slots);
-  ForEachSlot(record.slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
+  cluster::ForEachSlot(record.slots, [&](uint16_t slot) { services_.cluster->DropSlot(slot); });
   job.session_id = session.id;
   job.heard_ms = loop_.now().mono_ms();
   record.state = State::kSnapshot;
@@ -386,7 +386,8 @@ void SlotImports::End(Job& job, State state, std::string_view why) {
   if (state == State::kSucceeded) {
     Hide(record.slots, false);
     // A file that was begun meanwhile has left them out.
-    ForEachSlot(record.slots, [&](uint16_t slot) { services_.stats.dirty += services_.keyspace.CountInSlot(slot); });
+    cluster::ForEachSlot(record.slots,
+                         [&](uint16_t slot) { services_.stats.dirty += services_.keyspace.CountInSlot(slot); });
     PropagateEnd(record);
     log::Notice("Slot migration {}: this node owns the slots now", record.id);
   } else {
@@ -496,7 +497,7 @@ void SlotImports::SlotMapChanged() {
     if (job->granted_ms != 0 && (job->record->slots & ~services_.cluster->core().me().slots).none())
       End(*job, State::kSucceeded, "");
     if (job->ended() || job->granted_ms != 0) continue;
-    ForEachSlot(job->record->slots, [&](uint16_t slot) {
+    cluster::ForEachSlot(job->record->slots, [&](uint16_t slot) {
       const cluster::NodeView* owner = services_.cluster->core().OwnerOf(slot);
       owned &= owner != nullptr && owner->id == job->record->source;
     });
@@ -505,7 +506,8 @@ void SlotImports::SlotMapChanged() {
   if (dropping_.empty()) return;
   const cluster::Core& core = services_.cluster->core();
   cluster::SlotSet wanted = core.me().slots;
-  ForEachSlot(foreign_, [&](uint16_t slot) { wanted[slot] = wanted[slot] || core.ImportingFrom(slot) != nullptr; });
+  cluster::ForEachSlot(foreign_,
+                       [&](uint16_t slot) { wanted[slot] = wanted[slot] || core.ImportingFrom(slot) != nullptr; });
   FinishDropping(wanted);
 }
 

@@ -8,23 +8,16 @@ namespace tessera {
 
 std::string RangesText(const cluster::SlotSet& slots, std::string_view separator) {
   std::string text;
-  for (size_t first = slots._Find_first(); first < slots.size();) {
-    size_t last = first;
-    while (last + 1 < slots.size() && slots.test(last + 1)) ++last;
+  cluster::ForEachRange(slots, [&](cluster::Slot first, cluster::Slot last) {
     text += fmt::format("{}{}-{}", text.empty() ? "" : separator, first, last);
-    first = slots._Find_next(last);
-  }
+  });
   return text;
 }
 
 void AppendRanges(const cluster::SlotSet& slots, std::vector<std::string>& words) {
-  for (size_t first = slots._Find_first(); first < slots.size();) {
-    size_t last = first;
-    while (last + 1 < slots.size() && slots.test(last + 1)) ++last;
-    words.push_back(std::to_string(first));
-    words.push_back(std::to_string(last));
-    first = slots._Find_next(last);
-  }
+  cluster::ForEachRange(slots, [&](cluster::Slot first, cluster::Slot last) {
+    words.insert(words.end(), {std::to_string(first), std::to_string(last)});
+  });
 }
 
 void SlotMigrationLog::Trim(size_t most) {

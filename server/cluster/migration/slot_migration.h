@@ -67,10 +67,4 @@ class SlotMigrationLog {
   Entries entries_;
 };
 
-template <typename Visit>
-void ForEachSlot(const cluster::SlotSet& slots, Visit visit) {
-  for (size_t slot = slots._Find_first(); slot < slots.size(); slot = slots._Find_next(slot))
-    visit(static_cast<uint16_t>(slot));
-}
-
 }  // namespace tessera

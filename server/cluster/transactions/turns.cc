@@ -8,8 +8,7 @@ namespace tessera::transactions {
 
 std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots) {
   std::vector<cluster::Slot> list;
-  for (size_t slot = slots._Find_first(); slot < slots.size(); slot = slots._Find_next(slot))
-    list.push_back(static_cast<cluster::Slot>(slot));
+  cluster::ForEachSlot(slots, [&](cluster::Slot slot) { list.push_back(slot); });
   return list;
 }
 

@@ -134,12 +134,11 @@ void WriteShardsNode(CommandContext& ctx, ClusterShell& shell, const NodeView& n
 void WriteRanges(CommandContext& ctx, const cluster::SlotSet& slots) {
   int64_t count = 0;
   const auto array = ctx.reply.Defer();
-  for (size_t slot = slots._Find_first(); slot < cluster::kSlotCount; slot = slots._Find_next(slot)) {
-    ctx.reply.Integer(static_cast<int64_t>(slot));
-    while (slot + 1 < cluster::kSlotCount && slots[slot + 1]) ++slot;
-    ctx.reply.Integer(static_cast<int64_t>(slot));
+  cluster::ForEachRange(slots, [&](int64_t first, int64_t last) {
+    ctx.reply.Integer(first);
+    ctx.reply.Integer(last);
     count += 2;
-  }
+  });
   ctx.reply.EndArray(array, count);
 }
 

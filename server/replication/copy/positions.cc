@@ -5,12 +5,10 @@
 namespace tessera::copy {
 
 std::string EncodeSlots(const SlotSet& slots) {
-  const SlotSet others = ~slots;
   std::string text;
-  for (size_t first = slots._Find_first(), end; first < slots.size(); first = slots._Find_next(end)) {
-    end = others._Find_next(first);
-    text.append(text.empty() ? "" : ",").append(std::to_string(first)).append("-").append(std::to_string(end - 1));
-  }
+  cluster::ForEachRange(slots, [&](cluster::Slot first, cluster::Slot last) {
+    text.append(text.empty() ? "" : ",").append(std::to_string(first)).append("-").append(std::to_string(last));
+  });
   return text;
 }
 

@@ -77,11 +77,7 @@ SlotSet SetOf(const std::vector<status::SlotRange>& ranges) {
 
 std::string SlotsText(const SlotSet& slots) {
   std::vector<status::SlotRange> ranges;
-  for (int slot = 0; slot < cluster::kSlotCount; ++slot) {
-    if (!slots[static_cast<size_t>(slot)]) continue;
-    if (ranges.empty() || ranges.back().last != slot - 1) ranges.push_back({slot, slot});
-    ranges.back().last = slot;
-  }
+  cluster::ForEachRange(slots, [&](int first, int last) { ranges.push_back({first, last}); });
   return (slots.count() == 1 ? "slot " : "slots ") + status::RangesText(ranges);
 }
 

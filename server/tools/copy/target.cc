@@ -45,7 +45,7 @@ bool CopyTarget::Connect() {
   NoteEvictions(survey_.evicted_keys);
   is_cluster_ = primaries_.reached.front().in_cluster();
   for (size_t node = 0; node < survey_.owned.size(); ++node)
-    ForEachSlotIn(survey_.owned[node], [&](uint16_t slot) { owners_[slot] = node; });
+    cluster::ForEachSlot(survey_.owned[node], [&](uint16_t slot) { owners_[slot] = node; });
   return true;
 }
 

@@ -68,10 +68,4 @@ struct SourcePosition {
   SlotSet used = {};  // the shard has no keys in other slots
 };
 
-template <typename Visit>
-void ForEachSlotIn(const SlotSet& slots, const Visit& visit) {
-  for (size_t slot = slots._Find_first(); slot < slots.size(); slot = slots._Find_next(slot))
-    visit(static_cast<uint16_t>(slot));
-}
-
 }  // namespace tessera::tools

@@ -22,7 +22,7 @@ ShardId SoleOwnerOf(uint16_t slot, const ShardViews& views) {
 void SlotTracker::Add(ShardId shard, const SlotSet& slots, const SlotSet& unknown) {
   Shard& added = shards_[shard];
   added.unknown = unknown;
-  ForEachSlotIn(slots, [&](uint16_t slot) {
+  cluster::ForEachSlot(slots, [&](uint16_t slot) {
     if (holders_[slot] != 0) return;
     holders_[slot] = shard;
     added.held.set(slot);
@@ -74,7 +74,7 @@ void SlotTracker::OnKeyArrival(ShardId shard, uint16_t slot) {
 }
 
 void SlotTracker::OnEmptied(ShardId shard, const SlotSet& slots) {
-  ForEachSlotIn(slots & shards_[shard].held, [this](uint16_t slot) { DropHolder(slot); });
+  cluster::ForEachSlot(slots & shards_[shard].held, [this](uint16_t slot) { DropHolder(slot); });
   for (auto& [slot, move] : moves_) {
     if (!slots[slot]) continue;
     if (move.importer == shard) DropHolder(slot);
@@ -139,8 +139,8 @@ SlotTracker::Outcome SlotTracker::EndRound(const ShardViews& views) {
     for (const auto& [slot, source] : view->second.importing) moving.set(static_cast<size_t>(slot));
   }
   outcome.behind |= ~known;
-  ForEachSlotIn(moving & ~outcome.behind,
-                [&](uint16_t slot) { outcome.behind[slot] = !Settle(slot, moves_[slot], views, outcome); });
+  cluster::ForEachSlot(moving & ~outcome.behind,
+                       [&](uint16_t slot) { outcome.behind[slot] = !Settle(slot, moves_[slot], views, outcome); });
   Flush();
   for (auto& [id, shard] : shards_)
     if (shard.to_replace.any()) Replace(id, std::exchange(shard.to_replace, {}));
@@ -226,7 +226,7 @@ void SlotTracker::WriteLog(ShardId shard, Move& move) {
 
 void SlotTracker::Replace(ShardId owner, const SlotSet& slots) {
   sink_.Write({Batch::Kind::kBeginReplace, slots});
-  ForEachSlotIn(slots, [&](uint16_t slot) {
+  cluster::ForEachSlot(slots, [&](uint16_t slot) {
     WriteLog(owner, moves_[slot]);
     HandOver(slot, owner);
   });

@@ -24,7 +24,7 @@ MemoryForecast::MemoryForecast(const std::vector<SlotSet>& owned, const KeyFilte
     : filter_(filter), server_(std::make_unique<LocalServer>(databases)), sampled_(owned.size()), peaks_(owned.size()) {
   server_->parts.keyspace.SetExpiryMode(store::ExpiryMode::kIgnore);
   for (size_t node = 0; node < owned.size(); ++node)
-    ForEachSlotIn(owned[node], [&](uint16_t slot) { owners_[slot] = node; });
+    cluster::ForEachSlot(owned[node], [&](uint16_t slot) { owners_[slot] = node; });
 }
 
 MemoryForecast::~MemoryForecast() = default;
