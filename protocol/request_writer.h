@@ -26,6 +26,15 @@ inline uint64_t RequestBytes(std::span<const std::string_view> words) {
 inline void AppendCommand(std::initializer_list<std::string_view> words, std::string* out) {
   AppendCommand(std::span(words.begin(), words.size()), out);
 }
+inline std::string EncodeCommand(std::span<const std::string_view> words) {
+  std::string out;
+  out.reserve(RequestBytes(words));
+  AppendCommand(words, &out);
+  return out;
+}
+inline std::string EncodeCommand(std::initializer_list<std::string_view> words) {
+  return EncodeCommand(std::span(words.begin(), words.size()));
+}
 
 // For commands written piece by piece: '*' with the number of words, then each word; a word is '$' with its size, its
 // bytes and a line end.

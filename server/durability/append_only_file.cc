@@ -354,9 +354,7 @@ void AppendOnlyFile::BeginIncrement() {
   stamped_s_ = 0;
   if (!server_state_.is_replica()) return stream_.BeginAnew();
   const std::string db = std::to_string(std::max(0, stream_.selected_db()));
-  std::string frame;
-  protocol::AppendCommand({"SELECT", db}, &frame);
-  feed_.Add(frame);
+  feed_.Add(protocol::EncodeCommand({"SELECT", db}));
   stream_.BeginAnew();
 }
 

@@ -13,9 +13,7 @@ void PositionRecorder::OnNewHistory() {
   if (!enabled_) return;
   // A primary's stream selects its database again. A replica's stream continues in the one that is selected.
   if (stream_.following() && stream_.selected_db() >= 0) {
-    std::string select;
-    protocol::AppendCommand({"SELECT", std::to_string(stream_.selected_db())}, &select);
-    feed_.Add(select);
+    feed_.Add(protocol::EncodeCommand({"SELECT", std::to_string(stream_.selected_db())}));
   }
   RecordPosition();
   wants_checksum_ = true;

@@ -26,12 +26,6 @@ constexpr int64_t kHandshakeTimeoutMs = 5000;
 constexpr int kRefusalsMax = 10;
 constexpr int64_t kSlowRetryMs = 1000;
 
-void SendCommand(PeerConnection& connection, std::initializer_list<std::string_view> command) {
-  std::string bytes;
-  protocol::AppendCommand(command, &bytes);
-  connection.Send(bytes);
-}
-
 }  // namespace
 
 void OutboundLinks::ReadSlots() {
@@ -143,7 +137,7 @@ void OutboundLinks::Connect(OutboundLink& link, const cluster::NodeView& node) {
     link.handshake->Send(login);
     link.handshake->Await(1, [](protocol::Reply&) {});
   }
-  SendCommand(*link.handshake, {"CLUSTER", "FORWARD"});
+  link.handshake->Send(protocol::EncodeCommand({"CLUSTER", "FORWARD"}));
   link.handshake->Await(1, [this, &link](protocol::Reply& reply) {
     if (!reply.IsError()) return Prove(link, reply.text, kForwardingVersion);
     const bool is_old = IsErrorOf(reply.text, ErrorKind::kUnknownCommand, ErrorKind::kUnknownSubcommand);
@@ -154,8 +148,8 @@ void OutboundLinks::Connect(OutboundLink& link, const cluster::NodeView& node) {
 
 void OutboundLinks::Prove(OutboundLink& link, const std::string& challenge, int version) {
   const cluster::Core& core = services_.cluster->core();
-  SendCommand(*link.handshake, {"CLUSTER", "FORWARD", std::to_string(version), core.self().view(),
-                                ForwardingProof(core, core.self().view(), link.id.view(), challenge)});
+  link.handshake->Send(protocol::EncodeCommand({"CLUSTER", "FORWARD", std::to_string(version), core.self().view(),
+                                                ForwardingProof(core, core.self().view(), link.id.view(), challenge)}));
   link.handshake->Await(1, [this, &link, challenge, version](protocol::Reply& reply) {
     if (reply.IsError() && IsErrorOf(reply.text, ErrorKind::kNoCommonProtocol) && version > kOldestForwardingVersion)
       return Prove(link, challenge, version - 1);

@@ -31,8 +31,7 @@ void AppendQuestion(std::string& out, Directive question, std::initializer_list<
 }
 
 std::string EncodePush(Argv words) {
-  std::string push;
-  protocol::AppendCommand(words, &push);
+  std::string push = protocol::EncodeCommand(words);
   push[0] = '>';
   return push;
 }

@@ -157,9 +157,7 @@ void Migrator::SendKeysAfterCommit(Job& job) {
 void Migrator::SendKeysAfterInfo(Job& job) {
   job.sent.clear();  // these were only encoded
   job.awaited.clear();
-  std::string out;
-  protocol::AppendCommand({"INFO", "server"}, &out);
-  job.link->Send(out);
+  job.link->Send(protocol::EncodeCommand({"INFO", "server"}));
   job.link->Await(1, [this, &job](const protocol::Reply& reply) {
     job.back_lengths = BackLengthsByInfo(reply.text).value_or(ConfiguredBackLengths(services_.config));
     SendKeys(job);

@@ -193,9 +193,7 @@ bool PrimaryLink::Work() {
 }
 
 void PrimaryLink::SendCommand(const std::vector<std::string_view>& words) {
-  std::string frame;
-  protocol::AppendCommand(words, &frame);
-  link_->Send(frame);
+  link_->Send(protocol::EncodeCommand(words));
 }
 
 void PrimaryLink::SendAcknowledgement() {

@@ -114,9 +114,8 @@ void RedisSlotSource::SnapshotArrived() {
 }
 
 void RedisSlotSource::Acknowledge() {
-  std::string out;
-  protocol::AppendCommand({"CLUSTER", "SYNCSLOTS", "ACK", "wait-stream-eof", std::to_string(main_.executed)}, &out);
-  main_.link->Send(out);
+  main_.link->Send(
+      protocol::EncodeCommand({"CLUSTER", "SYNCSLOTS", "ACK", "wait-stream-eof", std::to_string(main_.executed)}));
 }
 
 // Its job has ended, and will destroy it soon.

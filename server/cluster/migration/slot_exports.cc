@@ -135,9 +135,7 @@ void SlotExports::Send(Job& job, std::string_view bytes) {
 
 void SlotExports::SendSubcommand(Job& job, std::vector<std::string_view> words) {
   words.insert(words.begin(), {"CLUSTER", "SYNCSLOTS"});
-  std::string command;
-  protocol::AppendCommand(words, &command);
-  Send(job, command);
+  Send(job, protocol::EncodeCommand(words));
 }
 
 void SlotExports::SendAfterChanges(Job& job, std::string_view word) {

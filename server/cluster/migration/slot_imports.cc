@@ -226,9 +226,7 @@ void SlotImports::Begin(Job& job, Session& session) {
 
 // Not at once: the output of the command that runs is discarded.
 void SlotImports::Say(const Job& job, std::string_view word) {
-  std::string out;
-  protocol::AppendCommand({"CLUSTER", "SYNCSLOTS", word}, &out);
-  loop_.Post([this, id = job.session_id, out = std::move(out)] {
+  loop_.Post([this, id = job.session_id, out = protocol::EncodeCommand({"CLUSTER", "SYNCSLOTS", word})] {
     if (Session* session = services_.clients.Find(id)) session->Push(out);
   });
 }

@@ -201,16 +201,12 @@ Reply Connection::Read() {
 }
 
 Reply Connection::Call(std::span<const std::string_view> command) {
-  std::string request;
-  protocol::AppendCommand(command, &request);
-  Send(request);
+  Send(protocol::EncodeCommand(command));
   return Read();
 }
 
 void Connection::SendCommand(std::initializer_list<std::string_view> command) {
-  std::string request;
-  protocol::AppendCommand(command, &request);
-  Send(request);
+  Send(protocol::EncodeCommand(command));
 }
 
 std::string Connection::ReadLine() {

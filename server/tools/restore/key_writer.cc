@@ -25,19 +25,16 @@ bool KeyWriter::OnReply(const Router::Request& request, const Reply& reply) {
 Error KeyWriter::Write(const persistence::RdbRecord& record, const store::Object* object) {
   const Words& words = encoder_.Encode(record, object, KeyEncoder::IfExists::kFail);
   if (words.empty()) return WriteInParts(record, object);
-  Router::Request request = {std::string(record.entry.key), record.database, {}};
-  request.commands.reserve(protocol::RequestBytes(words));
-  protocol::AppendCommand(words, &request.commands);
-  return router_.Add(std::move(request));
+  return router_.Add({std::string(record.entry.key), record.database, protocol::EncodeCommand(words)});
 }
 
 // Sends one transaction at a time. A redirection refuses all of it, so the elements arrive once and in order.
 Error KeyWriter::WriteInParts(const persistence::RdbRecord& record, const store::Object* object) {
   if (Error error = router_.Finish()) return error;
   const uint64_t skipped_before = skipped_;
-  std::string exists;
-  protocol::AppendCommand({"EXISTS", record.entry.key}, &exists);
-  if (Error error = Execute(record, std::move(exists), 1); error || skipped_ != skipped_before) return error;
+  if (Error error = Execute(record, protocol::EncodeCommand({"EXISTS", record.entry.key}), 1);
+      error || skipped_ != skipped_before)
+    return error;
   return KeyEncoder::ForEachPart(record, object, [&](std::string transaction) {
     const size_t replies = KeyEncoder::CommandsIn(transaction).size();
     return Execute(record, std::move(transaction), replies);

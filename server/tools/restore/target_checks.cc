@@ -58,9 +58,8 @@ bool TargetChecks::MayRestoreAnyKey() {
 }
 
 Router::Request TargetChecks::ProbeFor(const persistence::RdbRecord& record) {
-  Router::Request request = {std::string(record.entry.key), record.database, {}};
-  protocol::AppendCommand({"RESTORE", record.entry.key, kInvalidTtl, ""}, &request.commands);
-  return request;
+  return {std::string(record.entry.key), record.database,
+          protocol::EncodeCommand({"RESTORE", record.entry.key, kInvalidTtl, ""})};
 }
 
 bool TargetChecks::IsAllowed(const Reply& probe_reply) {
