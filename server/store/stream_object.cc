@@ -365,11 +365,6 @@ StreamId Stream::top_id() const {
   return reader.id();
 }
 
-StreamId Stream::front_id() const {
-  const ElementTree::Cursor front = blocks_.Begin();
-  return front.valid() ? ReadHead(front.element()).first : kStreamIdMax;
-}
-
 // ---- what is known
 
 bool Stream::MayHaveGapsFrom(StreamId id) const {

@@ -73,8 +73,6 @@ class Stream final : public Object {
   uint64_t block_count() const { return blocks_.count(); }
   // The youngest entry that lives; the stream must not be empty.
   StreamId top_id() const;
-  // Where the first block begins, though its first entries may be deleted; the highest id when the stream is empty.
-  StreamId front_id() const;
   void SetLastId(StreamId id) { last_id_ = id; }
   void SetMaxDeletedId(StreamId id) { max_deleted_id_ = id; }
   void SetEntriesAdded(uint64_t count) {
