@@ -36,6 +36,8 @@ COUNTS = {
         r"(EqualsIgnoreCase|SameName)\(argv_?\[i\], \"(?i:db|by)\"\)",
         "server/rows/request_keys.h",
     ),
+    "loops that run buffered requests": (1, r"\bReadRun run\(", "server/requests/input_loop.h"),
+    "tools that turn a key of an RDB into RESTORE": (1, r': "IDLETIME"', "server/tools/restore/key_encoder.h"),
     "starts of a thread": (15, r"\bSpawn(Thread|Task)\((?!Work )", "the threads of server/threads/"),
 }
 
