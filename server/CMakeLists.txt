@@ -59,7 +59,6 @@ target_link_libraries(server_parts PUBLIC ${below})
 
 # A restore tries the definitions of a backup on a server of its own.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS tools/*.cc)
-set(command_line tools/main.cc tools/cli/command_line.cc)
 list(FILTER sources EXCLUDE REGEX "/tools/(main|cli/command_line)\\.cc$")
 target_sources(server_tools PRIVATE ${sources})
 target_link_libraries(server_tools PUBLIC server_parts)
@@ -67,6 +66,9 @@ target_link_libraries(server_tools PUBLIC server_parts)
 if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1")
   target_compile_options(server_tools PRIVATE -Og)
 endif()
+add_library(server_command_line tools/main.cc tools/cli/command_line.cc)
+target_link_libraries(server_command_line PRIVATE server_tools CLI11::CLI11)
+target_compile_options(server_command_line PRIVATE -O0)  # CLI11 runs once, and takes long to optimise
 
 # Parsing headers is a third of the compile time, so the libraries share two precompiled headers. The lowest library of each
 # list owns the header, because the others then depend on it.
@@ -96,9 +98,11 @@ add_executable(tessera-server main.cc)
 if(NOT BUILD_SHARED_LIBS)  # a header that is compiled for a shared library does not suit a program
   target_precompile_headers(tessera-server REUSE_FROM server_commands)
 endif()
-target_link_libraries(tessera-server PRIVATE server_parts ${TESSERA_ALLOCATOR_LIBRARY})
+# The linker keeps the first copy that it sees of each inline function and template. The tools are less optimised than the server,
+# so all of the server's libraries are named before them. Left to itself, CMake would put a library after those that use it.
+target_link_libraries(tessera-server PRIVATE server_parts ${below} server_search_engine server_command_line ${TESSERA_ALLOCATOR_LIBRARY})
 
-add_executable(tessera-cluster ${command_line})
-target_link_libraries(tessera-cluster PRIVATE server_tools CLI11::CLI11 ${TESSERA_ALLOCATOR_LIBRARY})
-target_compile_options(tessera-cluster PRIVATE -O0)  # CLI11 runs once, and takes long to optimise
-add_dependencies(tessera-server tessera-cluster)  # for `tessera-server --backup`
+# The program chooses between the server and the tools by the name under which it runs.
+add_custom_command(TARGET tessera-server POST_BUILD COMMAND ${CMAKE_COMMAND} -E create_symlink tessera-server tessera-cluster)
+add_custom_target(tessera-cluster)
+add_dependencies(tessera-cluster tessera-server)

@@ -1,5 +1,5 @@
 // tessera-server [file.conf | -] [--option value ...]: reads the configuration, becomes a daemon if asked to, runs a
-// node.
+// node. Under the name tessera-cluster, the same program runs the tools.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <sys/stat.h>
@@ -41,11 +41,11 @@
 #include "server/net/tls_memory.h"
 #include "server/node.h"
 #include "server/process/cluster_creator.h"
-#include "server/process/cluster_program.h"
 #include "server/process/daemon.h"
 #include "server/process/pid_file.h"
 #include "server/process/systemd.h"
 #include "server/records/log.h"
+#include "server/tools/main.h"
 
 namespace {
 
@@ -180,12 +180,12 @@ int CheckFiles(bool is_aof, std::span<const std::string_view> paths) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  if (const auto words = tessera::tools::ArgumentsIfCalled({argv, argv + argc})) return tessera::tools::Main(*words);
   tessera::StartCountingTlsMemory();
   const std::vector<std::string_view> args(argv + 1, argv + argc);
   if (std::string_view(argv[0]).ends_with("check-rdb")) return CheckFiles(false, args);
   if (!args.empty() && (args[0] == "--check-rdb" || args[0] == "--check-aof"))
     return CheckFiles(args[0] == "--check-aof", std::span(args).subspan(1));
-  tessera::RunClusterProgramIfNamed({argv + 1, argv + argc});
   if (args.size() == 1 && (args[0] == "-v" || args[0] == "--version")) {
     fmt::print("Tessera server {}\n", Version());
     return 0;

@@ -20,13 +20,11 @@ compress(${CMAKE_CURRENT_SOURCE_DIR}/tessera-cluster.1 tessera-cluster.1)
 compress(${CMAKE_CURRENT_SOURCE_DIR}/changelog changelog)
 add_custom_target(manual ALL DEPENDS tessera-server.1.gz tessera-cluster.1.gz changelog.gz tessera-server.bash)
 
-function(install_program name strip_option)
-  install(PROGRAMS $<TARGET_FILE:${name}> TYPE BIN)
-  install(CODE "execute_process(COMMAND ${CMAKE_STRIP} ${strip_option} \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}/${name}
-                                COMMAND_ERROR_IS_FATAL ANY)")
-endfunction()
-install_program(tessera-server --strip-debug)  # the names of functions stay, for the report of a crash
-install_program(tessera-cluster --strip-all)
+install(PROGRAMS $<TARGET_FILE:tessera-server> $<TARGET_FILE_DIR:tessera-server>/tessera-cluster TYPE BIN)  # the second is a link
+# The names of functions stay, for the report of a crash.
+install(CODE "execute_process(COMMAND ${CMAKE_STRIP} --strip-debug
+                                      \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}/tessera-server
+                              COMMAND_ERROR_IS_FATAL ANY)")
 install(FILES tessera-cluster.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME tessera-cluster)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/tessera-server.1.gz ${CMAKE_CURRENT_BINARY_DIR}/tessera-cluster.1.gz
         DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)

@@ -1,8 +1,13 @@
 // tessera-cluster COMMAND [options]: runs, describes, backs up, restores and copies deployments.
+#include "server/tools/main.h"
+
 #include <fmt/format.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 
+#include <algorithm>
 #include <csignal>
+#include <string_view>
 
 #include "server/base/thread.h"
 #include "server/records/log.h"
@@ -34,8 +39,23 @@ Exit RunCommand(CommandLine& line, Report& report) {
   }
 }
 
+}  // namespace
+
+std::optional<std::vector<std::string>> ArgumentsIfCalled(std::span<char* const> argv) {
+  constexpr std::string_view kSpellings[] = {"--backup",  "--restore",  "--status",  "--copy",
+                                             "--compare", "--cut-over", "--history", "--colocate"};
+  const std::string_view path = argv[0];
+  const bool is_named = path.substr(path.rfind('/') + 1).starts_with(kProgramName);
+  if (!is_named && (argv.size() < 2 || std::ranges::count(kSpellings, std::string_view(argv[1])) == 0))
+    return std::nullopt;
+  std::vector<std::string> words(argv.begin() + 1, argv.end());
+  if (!is_named) words[0] = argv[1] + std::string_view("--").size();
+  return words;
+}
+
 int Main(const std::vector<std::string>& words) {
-  DieOnStopSignals();  // reading a password file can block already
+  prctl(PR_SET_NAME, kProgramName);  // the image's health check finds the server by the name of its process
+  DieOnStopSignals();                // reading a password file can block already
   CommandLine line;
   const Error mistake = line.Parse(words);
   if (!line.answer.empty()) {
@@ -53,7 +73,4 @@ int Main(const std::vector<std::string>& words) {
   return exit.code;
 }
 
-}  // namespace
 }  // namespace tessera::tools
-
-int main(int argc, char** argv) { return tessera::tools::Main({argv + 1, argv + argc}); }
