@@ -6,7 +6,7 @@
 #include <cmath>
 
 #include "cluster/base/slot.h"
-#include "server/process/cluster_program.h"
+#include "server/process/sibling_program.h"
 #include "server/tools/local/local_node.h"
 #include "server/tools/progress.h"
 

@@ -11,7 +11,7 @@
 #include "server/config/option.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
-#include "server/process/cluster_program.h"
+#include "server/process/sibling_program.h"
 #include "server/tools/local/local_node.h"
 
 namespace tessera::tools::supervisor {

@@ -1,4 +1,4 @@
-#include "server/process/cluster_program.h"
+#include "server/process/sibling_program.h"
 
 #include <unistd.h>
 
