@@ -5,12 +5,12 @@ import time
 
 from compat.filling import every_encoding, known_families, random_units
 
-from .background import Background
 from .dataset import Held, not_expired, read_all
 from .process import Server
 from .resp import Client, Error
 from .scenario import version_of
 from .wait import eventually
+from .writer import Writer
 
 
 class Families:
@@ -67,33 +67,22 @@ def fill_bytes(server, count, each=20_000, prefix="bulk"):
         client.pipeline((("SET", f"{prefix}:{i}", bytes([i & 255]) + seed[i % 97 :]) for i in range(count)), window=50)
 
 
-class Load(Background):
-    """Random commands of all families on one server, without a break, until it is stopped; the same seed, the same commands."""
+def random_load(server, families, seed=1, only=None):
+    """A writer of random commands of all families on one server. The same seed gives the same commands."""
 
-    def __init__(self, server, families, seed=1, only=None, pause_s=0.005):
-        super().__init__()
-        self.server, self.families, self.seed, self.pause_s = server, families, seed, pause_s
-        self.only = only or families.names
-        self.units = 0
+    def steps():
+        batches = (random_units(f"{seed}/{turn}", families.rows, only or families.names, 300, families.version) for turn in itertools.count())
+        units = itertools.chain.from_iterable(batches)
+        with Client(server.port, timeout_s=60) as client:
+            try:
+                while True:
+                    for unit in itertools.islice(units, 10):
+                        client.pipeline(unit.commands)
+                    yield 10
+            except GeneratorExit:
+                client("DISCARD")
 
-    def work(self):
-        with Client(self.server.port, timeout_s=60) as client:
-            for turn in itertools.count():
-                units = random_units(f"{self.seed}/{turn}", self.families.rows, self.only, 300, self.families.version)
-                for unit in units:
-                    if self.stopping.is_set():
-                        client("DISCARD")
-                        return
-                    client.pipeline(unit.commands)
-                    self.units += 1
-                    if self.units % 10 == 0:
-                        self.stopping.wait(self.pause_s)
-
-    def moved(self, units=20, timeout_s=90):
-        """Waits until some more has happened."""
-        goal = self.units + units
-        eventually(lambda: self.units >= goal or self.error, timeout_s, "the load goes on")
-        assert self.error is None, self.error
+    return Writer(steps(), 0.005)
 
 
 def link_is_up(server):

@@ -1,7 +1,6 @@
-"""A cluster-aware client that counts what happens to its requests, and a writer thread that uses it without a break."""
+"""A cluster-aware client that counts what happens to its requests."""
 
 import collections
-import threading
 import time
 
 from .resp import Client, Error, ProtocolViolation, encode
@@ -99,87 +98,3 @@ class ClusterClient:
         if time.monotonic() > deadline:
             raise Unavailable(what)
         time.sleep(self.retry_s if delay_s is None else delay_s)
-
-
-class Writer:
-    """Writes numbered values to its own keys without a break until it is stopped.
-
-    For each key it remembers the last acknowledged number and the last sent one: a read must give something between. With
-    that, `verify` finds every acknowledged write that was lost, however often the keys are overwritten.
-    """
-
-    def __init__(self, ports, keys=500, prefix="writer"):
-        self.client = ClusterClient(ports, patience_s=60)  # longer than any failover takes
-        self.keys = [f"{prefix}:{index}" for index in range(keys)]
-        self.acknowledged = {}
-        self.sent = {}
-        self.failures = collections.Counter()
-        self.writes = 0
-        self.interval_s = 0  # between two writes
-        self._stop = threading.Event()
-        self._pause = threading.Event()
-        self._paused = threading.Event()
-        self._thread = threading.Thread(target=self._run, daemon=True)
-
-    def start(self):
-        self._thread.start()
-        return self
-
-    def _run(self):
-        number = 0
-        while not self._stop.is_set():
-            if self._pause.is_set():
-                self._paused.set()
-                time.sleep(0.01)
-                continue
-            self._paused.clear()
-            if self.interval_s:
-                time.sleep(self.interval_s)
-            number += 1
-            key = self.keys[number % len(self.keys)]
-            self.sent[key] = number
-            try:
-                reply = self.client("SET", key, number)
-            except Exception as error:
-                self.failures[f"{type(error).__name__}: {error}"] += 1
-                continue
-            if isinstance(reply, Error):
-                self.failures[reply.decode()] += 1
-            else:
-                self.acknowledged[key] = number
-                self.writes += 1
-
-    def verify(self):
-        """Pauses, reads all keys and returns those whose acknowledged write is gone, as (key, acknowledged, found)."""
-        self._pause.set()
-        self._paused.clear()
-        if self._thread.is_alive():
-            assert self._paused.wait(120), "the writer hangs"
-        lost = []
-        for key, number in self.acknowledged.items():
-            value = self.client("GET", key)
-            found = int(value) if value is not None and not isinstance(value, Error) else -1
-            if found < number or found > self.sent[key]:
-                lost.append((key, number, found))
-        return lost
-
-    def resume(self, forgive=False):
-        """Goes on after `verify`; `forgive` forgets what was lost, so that it is not counted again."""
-        if forgive:
-            for key in list(self.acknowledged):
-                value = self.client("GET", key)
-                if value is None:
-                    del self.acknowledged[key]
-                else:
-                    self.acknowledged[key] = min(self.acknowledged[key], int(value))
-        self._pause.clear()
-
-    def stop(self):
-        self._stop.set()
-        self._pause.clear()
-        if self._thread.is_alive():
-            self._thread.join(120)
-
-    def report(self):
-        redirected = dict(self.client.counts)
-        return f"{self.writes} writes acknowledged, on the way {redirected or 'nothing'}, failed {dict(self.failures) or 'none'}"

@@ -10,7 +10,6 @@ import subprocess
 import time
 
 from .all_types import differences
-from .background import Background
 from .backups import new_path
 from .cluster import Cluster, node_id, nodes_seen_by
 from .cluster_client import ClusterClient
@@ -22,6 +21,7 @@ from .scenario import ROOT, contains, equal
 from .shards import Shards, owner_seen_by
 from .slots import SLOTS
 from .wait import eventually
+from .writer import Writer
 
 # For a source: no delay before a snapshot, and a backlog that outlasts every interruption.
 SOURCE = {"repl_diskless_sync_delay": 0, "repl_backlog_size": "64mb"}
@@ -185,35 +185,33 @@ def assert_same(source, target):
     equal(differences(contents(target), expected), "")
 
 
-class Writes(Background):
+def ordered_commands():
     """Commands that give another result if one is repeated, skipped or out of order. Half of them use the tags {b} and {f}."""
+    chance = random.Random(1)
+    for number in itertools.count():
+        tag = chance.choice(["b", "f", chance.randrange(40), chance.randrange(40)])
+        counter, queue, other = (f"{{{tag}}}{name}{chance.randrange(6)}" for name in ("counter", "list", "short"))
+        yield chance.choice([("INCR", counter), ("LPUSH", queue, number), ("APPEND", other, number), ("DEL", other)])
 
-    def __init__(self, deployment):
-        super().__init__()
-        self.deployment, self.count, self.chance = deployment, 0, random.Random(1)
 
-    def command(self):
-        tag = self.chance.choice(["b", "f", self.chance.randrange(40), self.chance.randrange(40)])
-        counter, queue, other = (f"{{{tag}}}{name}{self.chance.randrange(6)}" for name in ("counter", "list", "short"))
-        return self.chance.choice([("INCR", counter), ("LPUSH", queue, self.count), ("APPEND", other, self.count), ("DEL", other)])
+def writes_to(deployment, commands=None):
+    """A writer of the commands, by default of `ordered_commands`."""
 
-    def work(self):
-        ports = [node.port for node in self.deployment.servers] if isinstance(self.deployment, Cluster) else None
+    def steps():
+        ports = [node.port for node in deployment.servers] if isinstance(deployment, Cluster) else None
         client = ClusterClient(ports, patience_s=90) if ports else None
-        while not self.stopping.wait(0.003):
+        for command in commands or ordered_commands():
             try:
-                client = client or primaries_of(self.deployment)[0].client()
-                reply = client(*self.command())
+                client = client or primaries_of(deployment)[0].client()
+                reply = client(*command)
             except (OSError, IndexError):  # during a failover
                 client = None
+                yield 0
                 continue
             assert not isinstance(reply, Error) or reply.code in ("LOADING", "CLUSTERDOWN", "NOREPLICAS", "UNCOMMITTED"), reply
-            self.count += 1
+            yield 1
 
-    def go_on(self, count=100):
-        goal = self.count + count
-        eventually(lambda: self.count >= goal or self.error, 120, "the writes go on")
-        assert self.error is None, self.error
+    return Writer(steps(), 0.003)
 
 
 def time_text(seconds):

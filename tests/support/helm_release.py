@@ -2,11 +2,11 @@
 
 import base64
 import glob
+import itertools
 import json
 import os
 import signal
 import sys
-import threading
 import time
 
 from .kubernetes import IMAGE
@@ -15,6 +15,7 @@ from .resp import Client, Error, ReplyError
 from .scenario import ROOT, equal
 from .slots import key_slot
 from .wait import eventually
+from .writer import Writer
 
 CHART = os.path.join(ROOT, "conf/helm/tessera")
 
@@ -243,33 +244,24 @@ class RoutingClient:
         return [replies[command] for command in commands]
 
 
-class Writer(threading.Thread):
+class ReleaseWriter(Writer):
     """Writes a new key about twenty times a second, and remembers which writes were acknowledged."""
 
     def __init__(self, release, entry=None):
-        super().__init__(daemon=True)
+        super().__init__(self._steps(), 0.05)
         self.release, self.entry = release, entry
-        self.acknowledged, self.errors, self.longest_pause_s = [], [], 0.0
-        self.stopping = threading.Event()
+        self.acknowledged, self.errors = [], []
 
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        self.join()
-
-    def run(self):
-        client, number, last = RoutingClient(self.release, self.entry), 0, time.monotonic()
-        while not self.stopping.wait(0.05):
-            number += 1
+    def _steps(self):
+        client = RoutingClient(self.release, self.entry)
+        for number in itertools.count(1):
             (reply,) = client.attempt([("SET", f"key:{number}", number)]).values()
-            if reply != b"OK":
+            if reply == b"OK":
+                self.acknowledged.append(number)
+                yield 1
+            else:
                 self.errors.append(reply)
-                continue
-            self.acknowledged.append(number)
-            self.longest_pause_s, last = max(self.longest_pause_s, time.monotonic() - last), time.monotonic()
+                yield 0
 
     def missing(self, numbers):
         values = RoutingClient(self.release, self.entry).run([("GET", f"key:{number}") for number in numbers])
@@ -277,12 +269,12 @@ class Writer(threading.Thread):
 
     def check(self, step):
         """Writes go on, and no acknowledged one is lost."""
-        count = len(self.acknowledged)
-        eventually(lambda: len(self.acknowledged) >= count + 40, 180, f"{step}: writes are acknowledged", interval_s=0.5)
+        self.wait_for_writes(40, 180)
         numbers = list(self.acknowledged)
         equal(self.missing(numbers), [], f"{step}: lost writes")
         report = (
-            f"{len(numbers)} writes so far, none lost; in this step {len(self.errors)} failed, longest pause {self.longest_pause_s:.1f} s"
+            f"{len(numbers)} writes so far, none lost; in this step {len(self.errors)} failed, longest pause {self.gap_ms() / 1000:.1f} s"
         )
         print(f"  {time.strftime('%X')} {step}: {report}", flush=True)
-        self.errors, self.longest_pause_s = [], 0.0
+        self.errors = []
+        self.mark()

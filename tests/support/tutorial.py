@@ -8,9 +8,10 @@ processes, or containers.
 import re
 
 from .cluster import info_of, node_id, nodes_seen_by
-from .cluster_client import ClusterClient, Writer
+from .cluster_client import ClusterClient
 from .scenario import contains, equal
 from .wait import eventually
+from .writer import ClusterWriter
 
 OK_LINES = ("[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered.")
 THREE = ["0-5460", "5461-10922", "10923-16383"]
@@ -161,7 +162,7 @@ def walk(cluster, keys):
     for key, value in t.expected.items():
         equal(filler("SET", key, value), b"OK")
     filler.close()
-    t.writer = Writer([s.port for s in cluster.servers]).start()
+    t.writer = ClusterWriter([s.port for s in cluster.servers]).start()
     t.read_all()
 
     t.step(6, "redis-cli --cluster check")
@@ -289,7 +290,7 @@ def walk(cluster, keys):
     contains(output, "keys in 3 masters.")
     output = redis_cli("--cluster", "call", first.address, "ping")
     equal(output.count("PONG"), 6, "cluster call ping")
-    t.writer.stop()
+    t.writer.end()
     t.read_all()
     print(f"  in all: {t.writer.report()}, {t.lost} acknowledged writes lost in the failover")
 

@@ -14,7 +14,7 @@ from support.ports import free_port
 from support.process import Server
 from support.scenario import contains, equal
 from support.wait import eventually
-from support.writer import Writer, check
+from support.writer import PipelineWriter, check
 
 pytestmark = pytest.mark.long_form(3, seconds=60)
 SETTINGS = {
@@ -23,7 +23,7 @@ SETTINGS = {
 
 
 def load(server, seconds, also=lambda client, turn: None):
-    writers = [Writer(server.port, n) for n in range(3)]
+    writers = [PipelineWriter(server.port, n) for n in range(3)]
     for writer in writers:
         writer.start()
     until = time.monotonic() + seconds
@@ -36,7 +36,7 @@ def load(server, seconds, also=lambda client, turn: None):
             turn += 1
             time.sleep(0.2)
     for writer in writers:
-        writer.stopping = True
+        writer.stopping.set()
     for writer in writers:
         writer.join(60)
     check(server, writers, "under load")

@@ -8,12 +8,12 @@ import pytest
 
 from support.clocks import settable_clocks, shift_clocks
 from support.cluster import Cluster, nodes_seen_by
-from support.cluster_client import Writer
 from support.process import Server
 from support.resp import Client, Error
 from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 SETTINGS = {
     "rounds": 1,  # how often a primary stalls
@@ -38,7 +38,7 @@ def test_wall_clocks_are_set(options):
     """Nobody notices, but for the dates that users are shown."""
     cluster = built(options)
     before = state_changes(cluster)
-    writer = Writer([server.port for server in cluster.servers]).start()
+    writer = ClusterWriter([server.port for server in cluster.servers]).start()
     for shifts in ([20] * 6, [0, 86400, -3600, 20, -20, 1.5]):
         for server, wall_s in zip(cluster.servers, shifts):
             shift_clocks(server, wall_s=wall_s)
@@ -49,7 +49,7 @@ def test_wall_clocks_are_set(options):
                     age_s = time.time() + wall_s - node.pong_received_ms / 1000
                     assert -0.5 < age_s < NODE_TIMEOUT_MS / 1000, f"{server} heard {node.id} {age_s:.1f} s ago"
     equal(writer.verify(), [], "lost writes")
-    writer.stop()
+    writer.end()
     equal(state_changes(cluster), before, "changes of the cluster's state")
     equal(writer.client.counts["CLUSTERDOWN"], 0, "CLUSTERDOWN replies")
     equal(dict(writer.failures), {}, "failed writes")

@@ -6,11 +6,11 @@ import pytest
 
 from support.certificates import Authority
 from support.cluster import Cluster, node_id
-from support.cluster_client import Writer
 from support.process import Server, StartFailed, temporary_directory
 from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 pytestmark = pytest.mark.long_form(3, long=True)
 SETTINGS = {"long": False}
@@ -40,7 +40,7 @@ def not_ready_because(server):
 
 
 def writer_for(cluster):
-    writer = Writer([server.port for server in cluster.servers], keys=60)
+    writer = ClusterWriter([server.port for server in cluster.servers], keys=60)
     writer.interval_s = 0.005
     writer.start()
     eventually(lambda: writer.writes > len(writer.keys), 120, "every key is written")
@@ -49,7 +49,7 @@ def writer_for(cluster):
 
 def finish(writer):
     equal(writer.verify(), [], "acknowledged writes that are lost")
-    writer.stop()
+    writer.end()
 
 
 def count_moved(before, after):

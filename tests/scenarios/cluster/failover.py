@@ -5,10 +5,11 @@ import time
 import pytest
 
 from support.cluster import Cluster, node_id, nodes_seen_by
-from support.cluster_client import ClusterClient, Writer
+from support.cluster_client import ClusterClient
 from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 NODE_TIMEOUT_MS = 5000  # a failover that nobody asked for would take a machine that lets a process wait for so long
 NO_FAILOVER_MS = 15000  # where no failure needs to be noticed
@@ -41,7 +42,7 @@ def reports_are_sound(cluster):
 @pytest.mark.sanitized
 def test_by_hand_under_load(options):
     cluster = built(options)
-    writer = Writer([s.port for s in cluster.servers]).start()
+    writer = ClusterWriter([s.port for s in cluster.servers]).start()
     # Each in another shard: primaries do not vote twice about one of them within two node timeouts.
     for slot, how in ((0, ()), (6000, ()), (12000, ("FORCE",)), (0, ("TAKEOVER",))):
         cluster.wait_until_replicas_online()
@@ -57,7 +58,7 @@ def test_by_hand_under_load(options):
         if not how:
             equal(lost, [], "acknowledged writes that a planned failover lost")
         writer.resume(forgive=True)
-    writer.stop()
+    writer.end()
     equal(dict(writer.failures), {}, "failed writes")
     offsets_agree(cluster)
     for server in cluster.servers:
@@ -85,7 +86,7 @@ def offsets_agree(cluster):
 @pytest.mark.sanitized
 def test_by_kill_under_load(options):
     cluster = built(options, appendfsync="always")
-    writer = Writer([s.port for s in cluster.servers]).start()
+    writer = ClusterWriter([s.port for s in cluster.servers]).start()
     for _ in range(2):
         cluster.wait_until_replicas_online()
         victim = next(s for s in cluster.running() if s.info("replication")["role"] == "master")
@@ -108,7 +109,7 @@ def test_by_kill_under_load(options):
         lost = writer.verify()
         equal([each for each in lost if not acknowledged.get(each[0], -1) <= each[2] <= each[1]], [], "lost writes that the replica had")
         writer.resume(forgive=True)
-    writer.stop()
+    writer.end()
     offsets_agree(cluster)
     for server in cluster.servers:
         server.kill()

@@ -7,13 +7,13 @@ import time
 import pytest
 
 from support.cluster import Cluster, node_id, nodes_seen_by
-from support.cluster_client import ClusterClient, Writer
-from support.gap import GapWriter
+from support.cluster_client import ClusterClient
 from support.process import Server
 from support.resp import ReplyError
 from support.scenario import contains, equal
 from support.slots import key_slot
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 pytestmark = pytest.mark.long_form(15, rounds=100)
 SETTINGS = {
@@ -53,13 +53,14 @@ def end(cluster):
 
 def rounds(cluster, count, limit_ms, what):
     """SIGTERM to the primary of the key again and again, while it and others are written; prints the gaps."""
-    gap = GapWriter([s.port for s in cluster.servers], KEY)
+    gap = ClusterWriter([s.port for s in cluster.servers])
+    gap.keys, gap.client.timeout_s = [KEY], 5
     gap.start()
-    load = [Writer([s.port for s in cluster.servers], prefix=f"load:{n}").start() for n in range(2)]
+    load = [ClusterWriter([s.port for s in cluster.servers], prefix=f"load:{n}").start() for n in range(2)]
     gaps, usual = [], []
     handed_over_s = 0.0
     for number in range(count):
-        eventually(lambda: gap.acknowledged > 0 and gap.gap_ms() < 1000, 60, "writes flow")
+        eventually(lambda: gap.writes > 0 and gap.gap_ms() < 1000, 60, "writes flow")
         eventually(lambda: time.monotonic() - handed_over_s > 1, 10, "the primaries may vote for this shard again")
         usual.append(usual_gap_ms(gap))
         victim = cluster.primary_of(SLOT)
@@ -67,8 +68,8 @@ def rounds(cluster, count, limit_ms, what):
         duration = terminate(victim)
         handed_over_s = time.monotonic()
         assert duration < 5, f"{victim} took {duration:.1f} s to stop"
-        acknowledged = gap.acknowledged
-        eventually(lambda: gap.acknowledged > acknowledged + 20, 60, "writes go on without the old primary")
+        acknowledged = gap.writes
+        eventually(lambda: gap.writes > acknowledged + 20, 60, "writes go on without the old primary")
         gaps.append(gap.gap_ms())
         contains(victim.log(), "The slots are handed over", f"round {number}")
         for writer in load:
@@ -79,9 +80,9 @@ def rounds(cluster, count, limit_ms, what):
         cluster.wait_until_replicas_online()
     gap.end()
     for writer in load:
-        writer.stop()
+        writer.end()
         equal(dict(writer.failures), {}, "failed writes")
-    equal(gap.failed, [], "failed writes")
+    equal(dict(gap.failures), {}, "failed writes")
     short_gaps(gaps, usual, limit_ms, what)
 
 
@@ -111,20 +112,21 @@ def test_write_gap_with_redis_replicas(options):
     """The replicas are stock Redis, asked as an operator would ask them; the password of the cluster is used."""
     binaries = [options.server] * 3 + [options.reference] * 3
     cluster = built(binaries)
-    gap = GapWriter([s.port for s in cluster.servers], KEY)
+    gap = ClusterWriter([s.port for s in cluster.servers])
+    gap.keys, gap.client.timeout_s = [KEY], 5
     gap.start()
     gaps, usual = [], []
     tesseras = [s for s in cluster.servers if s.binary == options.server]
     for victim in tesseras:
         slot = next(n for n in cluster.nodes().values() if n.id == node_id(victim)).ranges[0][0]
         key = next(f"k{n}" for n in range(100000) if key_slot(f"k{n}") == slot)
-        gap.key = key
+        gap.keys = [key]
         eventually(lambda: gap.client._owner[slot] == victim.port, 60, f"{victim} is written to")
         usual.append(usual_gap_ms(gap))
         gap.mark()
         terminate(victim)
-        acknowledged = gap.acknowledged
-        eventually(lambda: gap.acknowledged > acknowledged + 20, 60, "writes go on at the Redis replica")
+        acknowledged = gap.writes
+        eventually(lambda: gap.writes > acknowledged + 20, 60, "writes go on at the Redis replica")
         gaps.append(gap.gap_ms())
         contains(victim.log(), "The slots are handed over")
         eventually(lambda: cluster.primary_of(slot).binary == options.reference, 60, "the Redis replica has the slots for all")
@@ -132,7 +134,7 @@ def test_write_gap_with_redis_replicas(options):
         cluster.wait_until_agreed()
         cluster.wait_until_replicas_online()
     gap.end()
-    equal(gap.failed, [], "failed writes")
+    equal(dict(gap.failures), {}, "failed writes")
     short_gaps(gaps, usual, max(500, options.gap_ms), "Redis replicas")
     end(cluster)
 

@@ -14,12 +14,12 @@ import pytest
 from support import process
 from support.all_types import commands_of_every_type, differences
 from support.cluster import Cluster, node_id, nodes_seen_by, redis_cli
-from support.cluster_client import Writer
 from support.dataset import read_database
 from support.resp import Client, Error, ReplyError
 from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 pytestmark = [pytest.mark.extended, pytest.mark.long_form(30, layout="all", long=True, rounds=10, seed=1)]
 SETTINGS = {
@@ -101,7 +101,7 @@ class Mixed:
         for primary in self.primaries():
             self.expected.update(self.read(primary))
         equal(len(self.expected) % len(self.tags), 0, "the same keys for each tag")
-        self.writer = Writer([s.port for s in self.cluster.servers])
+        self.writer = ClusterWriter([s.port for s in self.cluster.servers])
         # Some of them in slots that move.
         self.writer.keys = [f"writer:{i}" if i % 3 else f"writer:{i}{{{self.tags[i % len(self.tags)]}}}" for i in range(300)]
         self.writer.start()
@@ -142,9 +142,7 @@ class Mixed:
 
     def quiesce(self):
         """Nothing is on its way to a replica: from here on nothing that a client was promised may be lost."""
-        self.writer._pause.set()
-        self.writer._paused.clear()
-        assert self.writer._paused.wait(120), "the writer hangs"
+        self.writer.pause()
         for primary, replica in self.shards():
             eventually(
                 lambda: replica.info("replication")["slave_repl_offset"] == primary.info("replication")["master_repl_offset"], 60, f"{replica} has all"
@@ -215,7 +213,7 @@ class Mixed:
 
     def end(self):
         if self.writer:
-            self.writer.stop()
+            self.writer.end()
             self.say(self.writer.report())
 
 

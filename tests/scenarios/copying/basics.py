@@ -1,5 +1,6 @@
 """`tessera-cluster copy`, `compare` and `cut-over`: what is copied, and what is refused. faults.py has the failures."""
 
+import itertools
 import os
 import random
 import socket
@@ -12,7 +13,7 @@ from support.all_types import differences
 from support.backups import FAR_MS, LIBRARY, digest, fill_with_everything, has_everything, new_server, send
 from support.certificates import Authority
 from support.cluster_tool import finish_tool, start_tool, tool
-from support.copies import SOURCE, EqualShards, Follower, Writes, arrives, assert_same, contents, copy, cut_over, follow, sides
+from support.copies import SOURCE, EqualShards, Follower, arrives, assert_same, contents, copy, cut_over, follow, sides, writes_to
 from support.group import Group
 from support.http import metrics, value
 from support.manual import tool_user
@@ -216,10 +217,8 @@ def test_compare_names_the_differences(options):
             server,
             [("VADD", "vector", "VALUES", 2, 1, order, "a"), ("VADD", "attribute", "VALUES", 1, 1, "a", "SETATTR", f'{{"a":{order}}}')],
         )
-    writes = Writes(source)
-    writes.command = lambda: ("INCR", "busy")
-    with writes:
-        writes.go_on(1)
+    with writes_to(source, itertools.repeat(("INCR", "busy"))) as writes:
+        writes.wait_for_writes(1, 120)
         for _ in range(5):  # a busy machine can stall the writer
             if "1 changed meanwhile" in (output := tool(options.server, "compare", *sides(source, target), exit_code=1)):
                 break
@@ -284,14 +283,14 @@ def test_a_scan_follows_a_cluster(options):
     copy(options, source, target, "--scan", "--follow", exit_code=1, says="notify-keyspace-events to EA")
     for node in source.servers:
         send(node, [("CONFIG", "SET", "notify-keyspace-events", "EAm"), ("FUNCTION", "LOAD", LIBRARY)])
-    with Writes(source) as writes:
-        writes.go_on()
+    with writes_to(source) as writes:
+        writes.wait_for_writes(100, 120)
         follower = follow(options, source, target, "--scan")
         source.move_atomically(3000, 4000, source.target)
         follower.reports("Starting the scan again").reports()
         source.source.call("FLUSHALL")
         follower.reports("Starting the scan again").reports()
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
     equal(target.call("FCALL", "answer", 0), 42)
     for node in source.servers:
         node.call("FUNCTION", "FLUSH")

@@ -13,7 +13,6 @@ from support.copies import (
     SOURCE,
     EqualShards,
     Follower,
-    Writes,
     assert_same,
     covered_ranges,
     cut_over,
@@ -21,6 +20,7 @@ from support.copies import (
     primaries_of,
     sides,
     time_text,
+    writes_to,
 )
 from support.group import Group
 from support.process import Server, end_all
@@ -38,20 +38,20 @@ def snapshots(follower):
 
 def move_slots(cluster, writes):
     cluster.move_by_keys(key_slot("f"), cluster.target)
-    writes.go_on(50)
+    writes.wait_for_writes(50, 120)
     cluster.move_atomically(SLOT - 100, SLOT + 700, cluster.target)
-    writes.go_on(50)
+    writes.wait_for_writes(50, 120)
 
 
 def copy_through_faults(options, source, url, kill_source_primary):
     """A new snapshot would hide a wrong resumption, so only a failover of the source may need one, and that comes first."""
     target = EqualShards(options.server, 2)
     replica = target.add_replica(target.target)
-    with Writes(source) as writes:
-        writes.go_on()
+    with writes_to(source) as writes:
+        writes.wait_for_writes(100, 120)
         follower = follow(options, url, target, "--read-only")
         kill_source_primary()
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
         wait_for_copy(source, target, 1)
         expected = snapshots(follower)
         if isinstance(source, EqualShards):
@@ -61,14 +61,14 @@ def copy_through_faults(options, source, url, kill_source_primary):
 
         follower.kill()
         target.move_atomically(0, 2000, target.target)
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
         follower.start().reports()
 
         cut_replication(replica)
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
         wait_for_copy(source, target, 3)
         target.replace_primary(target.target, replica)
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
     cut_over(options, url, target)
     follower.ends()
     assert_same(source, target)
@@ -121,13 +121,13 @@ def test_a_sentinel_setup(options):
     follower = follow(options, url, target)
     with primary.client() as client:
         equal(client.pipeline([("INCR", "n"), ("WAIT", 1, 0), ("WAIT", 2, 300)]), [1, 1, 1], "the follower does not count")
-    with Writes(source) as writes:
-        writes.go_on()
+    with writes_to(source) as writes:
+        writes.wait_for_writes(100, 120)
         eventually(lambda: sentinel.call("SENTINEL", "REPLICAS", "shop"), 60, "the Sentinel knows the replica")
         primary.kill()
         eventually(lambda: sentinel.client()("SENTINEL", "FAILOVER", "shop") == b"OK", 60, "the failover starts")
         follower.reports(replica.address)
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
     sentinel.call("ACL", "SETUSER", "default", ">of-sentinels")
     cut_over(options, url, target, exit_code=3, says="NOAUTH")
     cut_over(options, url, target, "--from-sentinel-password-file", secret)
@@ -140,8 +140,8 @@ def test_failover_groups_lose_the_nodes_that_were_named(options):
     source, target = (types.SimpleNamespace(servers=group.nodes) for group in groups)
     follower = follow(options, *(group.primary() for group in groups), "--read-only")
     for group in groups:
-        with Writes(source) as writes:
-            writes.go_on()
+        with writes_to(source) as writes:
+            writes.wait_for_writes(100, 120)
         group.primary().terminate()
         group.primary()
     cut_over(options, source, target)
@@ -159,7 +159,7 @@ def test_redis_cli_reshards_both_sides_under_a_copy_and_a_backup(options):
         node.client().pipeline(("SET", f"fixed:{i}", i) for i in range(keys))
     follower = follow(options, source, target)
     Follower(options.server, "backup", path, "--address", source.source.address).reports("covers the time")
-    with Writes(source):
+    with writes_to(source):
         for cluster in (source, target):
             redis_cli("--cluster", "reshard", cluster.source.address, "--cluster-from", node_id(cluster.source), "--cluster-to", node_id(cluster.target),
                       "--cluster-slots", 3400, "--cluster-yes")  # fmt: skip
@@ -176,10 +176,10 @@ def test_shards_of_the_target_resume_from_different_positions(options):
     source, target = new_server(options, **SOURCE), EqualShards(options.server, 2)
     target.target.call("CONFIG", "SET", "appendonly", "yes")
     eventually(lambda: target.target.info("persistence")["aof_rewrite_in_progress"] == "0", 60, "the AOF is written")
-    with Writes(source) as writes:
+    with writes_to(source) as writes:
         follower = follow(options, source, target)
         target.source.call("SAVE")
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
         wait_for_copy(source, target, 1)
         for process in (follower, *target.servers):
             process.kill()
@@ -268,8 +268,8 @@ def test_a_copy_starts_during_a_migration_and_finds_a_new_shard(options):
 def move_slots_at_random(options, binary, seed):
     chance, source, target = random.Random(seed), EqualShards(binary, 3), EqualShards(options.server, 2)
     follower = Follower(options.server, "copy", *sides(source, target))
-    with Writes(source) as writes:
-        writes.go_on()
+    with writes_to(source) as writes:
+        writes.wait_for_writes(100, 120)
         for _ in range(8):
             cluster, slot = chance.choice([source, source, target]), key_slot(chance.choice("bf"))
             to = chance.choice([node for node in cluster.servers if node is not cluster.primary_of(slot)])
@@ -277,7 +277,9 @@ def move_slots_at_random(options, binary, seed):
             if chance.random() < 0.5:
                 cluster.move_atomically(slot, slot, to)
             else:
-                cluster.move_by_keys(slot, to, lambda: (follower.kill(), follower.start()) if chance.random() < 0.05 else writes.go_on(1))
+                cluster.move_by_keys(
+                    slot, to, lambda: (follower.kill(), follower.start()) if chance.random() < 0.05 else writes.wait_for_writes(1, 120)
+                )
     follower.process.send_signal(signal.SIGCONT)
     wait_for_copy(source, target, 1)
     cut_over(options, source, target)

@@ -1,29 +1,33 @@
 """The tools with servers that hide parts of INFO or refuse commands, and with writes that are easy to miss."""
 
+import contextlib
+
 import pytest
 
 from support.backups import LIBRARY, backup, new_server, restore, send
-from support.background import Background
 from support.cluster_tool import tool
 from support.copies import SOURCE, EqualShards, Follower, assert_same, copy, cut_over, follow, sides
 from support.managed_service import ManagedService
 from support.process import Server
 from support.scenario import contains, equal
 from support.wait import eventually
+from support.writer import Writer
 
 ALL_SECTIONS = ("Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "Commandstats", "Cluster", "Keyspace")
 
 
-class Writer(Background):
-    def __init__(self, server, pause_s):
-        super().__init__()
-        self.client, self.pause_s = server.client(), pause_s
-        self.client.pipeline([("CLIENT", "SETNAME", "billing"), ("INCR", "n")])
+@contextlib.contextmanager
+def billing_writer(server, pause_s):
+    client = server.client()
+    client.pipeline([("CLIENT", "SETNAME", "billing"), ("INCR", "n")])
 
-    def work(self):
-        with self.client:
-            while not self.stopping.wait(self.pause_s):
-                self.client.ok("INCR", "n")
+    def increments():
+        while True:
+            client.ok("INCR", "n")
+            yield 1
+
+    with client, Writer(increments(), pause_s):
+        yield
 
 
 @pytest.mark.parametrize("hides, refuses", [(["Keyspace"], ["PSYNC"]), (ALL_SECTIONS, ["DBSIZE"])])
@@ -71,7 +75,7 @@ def test_a_cut_over_names_the_client_that_still_writes(options, hides, pause_s):
     source, target = new_server(options, **SOURCE), new_server(options)
     service = ManagedService(source, hides, refuses=[])
     follower = follow(options, service, target)
-    with Writer(source, pause_s):
+    with billing_writer(source, pause_s):
         contains(tool(options.server, "cut-over", *sides(service, target), exit_code=1, says="clients still write"), "name=billing")
     cut_over(options, service, target)
     follower.ends()

@@ -9,7 +9,7 @@ import pytest
 from support.all_types import differences
 from support.backups import backup, digest, fill_with_everything, has_everything, new_path, new_server, restore, send
 from support.cluster_tool import report, start_tool, tool
-from support.copies import EqualShards, Follower, Writes, covered_now
+from support.copies import EqualShards, Follower, covered_now, writes_to
 from support.http import metrics, value
 from support.ports import free_port
 from support.process import temporary_directory
@@ -64,13 +64,13 @@ def test_a_series_of_backups(options, monkeypatch):
 def test_a_second_is_restored_from_the_store_alone(options, monkeypatch):
     start_s3(monkeypatch)
     source, target, place = EqualShards(options.server, 3), EqualShards(options.server, 2), "s3://backups/changes"
-    with Writes(source) as writes:
-        writes.go_on()
+    with writes_to(source) as writes:
+        writes.wait_for_writes(100, 120)
         follower = follow_into(options, place, source.source)
         follower.kill()
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
         follower.start().reports("Resuming")
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
     second, expected = covered_now(options, place, whole_second=True), digest(*source.servers)
     source.source.call("FLUSHALL")
     covered_now(options, place)

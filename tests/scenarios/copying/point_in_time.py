@@ -8,7 +8,7 @@ import time
 from support.all_types import differences
 from support.backups import backup, digest, fill_with_everything, has_everything, new_path, new_server, restore, send
 from support.cluster_tool import report, tool
-from support.copies import SOURCE, EqualShards, Follower, Writes, back_up, contents, covered_now, covered_ranges, time_text
+from support.copies import SOURCE, EqualShards, Follower, back_up, contents, covered_now, covered_ranges, time_text, writes_to
 from support.http import metrics, value
 from support.ports import free_port
 from support.process import Server
@@ -26,17 +26,17 @@ def files_in(path):
 def test_the_second_before_a_flush_of_a_cluster(options):
     source, server, cluster = EqualShards(options.server, 3), new_server(options), EqualShards(options.server, 2)
     send(source.source, [("SET", f"{{{tag}}}fixed{i}", i) for tag in "bf" for i in range(20)])
-    with Writes(source) as writes:
-        writes.go_on()
+    with writes_to(source) as writes:
+        writes.wait_for_writes(100, 120)
         path, follower = back_up(options, source.source)
         follower.kill()
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
         follower.start().reports("Resuming")
         begin = time.time()
         source.move_by_keys(key_slot("f"), source.target)
         source.move_atomically(SLOT, SLOT + 1000, source.target)
         end = time.time()
-        writes.go_on()
+        writes.wait_for_writes(100, 120)
     second = covered_now(options, path, whole_second=True)
     expected = digest(*source.servers)
     for node in source.servers:

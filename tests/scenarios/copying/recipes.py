@@ -4,7 +4,7 @@ import re
 
 from support.all_types import fill_all
 from support.backups import new_server
-from support.copies import EqualShards, Writes, assert_same, contents, covered_now
+from support.copies import EqualShards, assert_same, contents, covered_now, writes_to
 from support.manual import carry_out, recipe, workplace
 from support.process import Server
 from support.scenario import contains, equal
@@ -16,8 +16,8 @@ def shell(root, path, **variables):
 
 
 def write_to(deployment):
-    with Writes(deployment) as writes:
-        writes.go_on()
+    with writes_to(deployment) as writes:
+        writes.wait_for_writes(100, 120)
 
 
 def test_leave_a_managed_service(options):
@@ -27,7 +27,7 @@ def test_leave_a_managed_service(options):
     old.call("ACL", "SETUSER", "default", "-@admin")
     with workplace(options) as (root, path):
         run = shell(root, path, OLD=f"redis://{old.address}", NEW=f"redis://{new.source.address}")
-        with Writes(old):
+        with writes_to(old):
             run(start)
             contains(run("cat copy.log"), "changes that have no keyspace event")
             contains(run(compare), "are equal")

@@ -4,7 +4,20 @@ import re
 
 from support.backups import new_server, send
 from support.cluster_tool import tool
-from support.copies import SOURCE, EqualShards, Follower, Writes, assert_untouched, compare, copy, cut_over, follow, json_in, sides
+from support.copies import (
+    SOURCE,
+    EqualShards,
+    Follower,
+    assert_untouched,
+    compare,
+    copy,
+    cut_over,
+    follow,
+    json_in,
+    ordered_commands,
+    sides,
+    writes_to,
+)
 from support.scenario import contains, equal
 from support.wait import eventually
 
@@ -63,12 +76,13 @@ def test_only_copied_keys_count(options):
     source.call("MSET", "shop:1", 1, "user:1", 1, "user:2", 1)
     contains(copy(options, source, target, "--match", "user:", says="Received 0 keys"), "no key matches")
     follower = follow(options, source, target, "--match", "shop:*", "--json")
-    with Writes(source) as writes, Writes(target):
-        writes.command = lambda: ("INCR", "shop:1")
-        writes.go_on(2)
+    shop_is_busy = True
+    commands = (("INCR", "shop:1") if shop_is_busy else command for command in ordered_commands())
+    with writes_to(source, commands) as writes, writes_to(target):
+        writes.wait_for_writes(2, 120)
         cut_over(options, source, target, "--match", "shop:*", "--watch", 60, exit_code=1, says="clients still write")
-        del writes.command
-        writes.go_on(2)
+        shop_is_busy = False
+        writes.wait_for_writes(2, 120)
         send(source, [("SET", f"shop:session:{i}", 1, "PX", 200 * i) for i in range(1, 11)])
         cut_over(options, source, target, "--match", "shop:*")
     follower.ends('"keys":1,')

@@ -2,6 +2,7 @@
 under writes do not get the server killed. And maxmemory as a part of the container's limit."""
 
 import concurrent.futures
+import itertools
 import random
 import threading
 import time
@@ -13,6 +14,7 @@ from support.process import Server
 from support.resp import encode
 from support.scenario import contains, equal
 from support.wait import eventually
+from support.writer import Writer
 
 pytestmark = pytest.mark.long_form(15, rounds=5, full_speed=True)
 SETTINGS = {
@@ -35,33 +37,13 @@ def write(client, indexes, version):
     client.read_until(b"+OK\r\n" * len(indexes))
 
 
-class Writer(threading.Thread):
-    """Overwrites random keys until stopped: the worst for a snapshot, which has to keep what it has not written yet."""
-
-    def __init__(self, server, keys, pause_s):
-        super().__init__(daemon=True)
-        self.server, self.keys, self.pause_s = server, keys, pause_s
-        self.written, self.error, self.stopping = 0, None, False
-        self.start()
-
-    def run(self):
-        chance = random.Random(1)
-        try:
-            with self.server.client(timeout_s=60) as client:
-                while not self.stopping:
-                    write(client, [chance.randrange(self.keys) for _ in range(BATCH)], self.written)
-                    self.written += BATCH
-                    time.sleep(self.pause_s)
-        except (OSError, ConnectionError) as error:
-            self.error = error
-
-    def end(self):
-        self.stopping = True
-
-    def stop(self):
-        self.end()
-        self.join(120)
-        assert self.error is None, f"after {self.written} writes: {self.error!r}"
+def overwrites(server, keys):
+    """Overwrites random keys: the worst for a snapshot, which has to keep what it has not written yet."""
+    chance = random.Random(1)
+    with server.client(timeout_s=60) as client:
+        for version in itertools.count(0, BATCH):
+            write(client, [chance.randrange(keys) for _ in range(BATCH)], version)
+            yield BATCH
 
 
 class Peak:
@@ -125,17 +107,18 @@ def test_at_sixty_per_cent(options):
 
     for work in (bgsave, rewrite, full_sync, everything) * options.rounds:
         peak.reset()
-        writer = Writer(server, keys, 0 if options.full_speed else 0.01)
-        eventually(lambda: writer.written > 10 * BATCH or writer.error, 60, "writes go on")
+        writer = Writer(overwrites(server, keys), 0 if options.full_speed else 0.01).start()
+        writer.wait_for_writes(11 * BATCH)
         if options.full_speed:  # A replica cannot catch up with just anything; what counts is that the server lives.
-            threading.Timer(20, writer.end).start()
+            threading.Timer(20, writer.stopping.set).start()
         start = time.monotonic()
         work()
         seconds = time.monotonic() - start
-        writer.stop()
+        writer.end()
+        assert writer.error is None, f"after {writer.writes} writes: {writer.error!r}"
         assert server.running(), f"ended during {work.__name__}:\n{server.log()[-1000:]}"
         equal(group.kills(), 0, "processes killed")
-        print(f"  {work.__name__}: {seconds:.1f} s, {writer.written} writes, resident at most {peak.mb()} MB")
+        print(f"  {work.__name__}: {seconds:.1f} s, {writer.writes} writes, resident at most {peak.mb()} MB")
     equal(server.call("DBSIZE"), keys)
     equal(server.terminate(60), 0)
 

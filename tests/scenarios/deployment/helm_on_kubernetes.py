@@ -14,7 +14,7 @@ import pytest
 
 from support import kubernetes
 from support.certificates import Authority
-from support.helm_release import Release, RoutingClient, Writer
+from support.helm_release import Release, ReleaseWriter, RoutingClient
 from support.kubernetes_node import ADDRESS, NODE
 from support.process import run
 from support.resp import ReplyError
@@ -165,7 +165,7 @@ def restore_into(second, backup_log, saved, **values):
         second.provide_load_balancer(f"{second.full_name}-external-{number}")
     succeeded, log = second.run_job("restore")
     assert succeeded, log
-    equal(Writer(second).missing(saved), [], "keys that were not restored")
+    equal(ReleaseWriter(second).missing(saved), [], "keys that were not restored")
     print(f"  restored {len(saved)} writes into the architecture {values['architecture']}", flush=True)
 
 
@@ -182,7 +182,7 @@ def test_standalone_with_a_volume(options):
         equal(release.service(login=("reader", "one"))("SET", "a", 1).code, "NOPERM")
         equal(release.service()("FLUSHALL").code, "NOPERM")
         assert accepts(release, "other", "two") and not accepts(release, "other", "one")
-        with Writer(release, (ADDRESS, 30079)) as writer:
+        with ReleaseWriter(release, (ADDRESS, 30079)) as writer:
             writer.check("installed")
             pods = release.pod_ids()
             release.upgrade()
@@ -207,7 +207,7 @@ def test_standalone_behind_a_load_balancer_moves_by_a_scheduled_backup(options):
         release.upgrade(service={"type": "LoadBalancer"}, backup={**with_backups(release), "schedule": "* * * * *"})
         release.password = release.stored_password()
         release.provide_load_balancer("tessera", "10.203.0.100")
-        with Writer(release, ("10.203.0.100", 6379)) as writer:
+        with ReleaseWriter(release, ("10.203.0.100", 6379)) as writer:
             writer.check("installed")
             saved, earlier = list(writer.acknowledged), jobs()
             succeeded, log = release.outcome_of_job(min(eventually(lambda: jobs() - earlier, 180, "the schedule starts a job", 2)))
@@ -233,7 +233,7 @@ def test_a_copy_into_a_cluster_and_a_restore_before_a_flush(options):
         changes = f"{second.full_name}-changes"
         release.upgrade()
         release.password = release.stored_password()
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             writer.check("installed")
             second.upgrade(
                 architecture="cluster", cluster={"proxy": True}, copy={"from": f"redis://{release.host('tessera')}:6379", "existingSecret": "tessera"},
@@ -247,7 +247,7 @@ def test_a_copy_into_a_cluster_and_a_restore_before_a_flush(options):
         succeeded, log = second.run_job("cutover")
         assert succeeded, log
         second.upgrade(copy={"from": ""})
-        equal(Writer(second).missing(writer.acknowledged), [], "keys that were not copied")
+        equal(ReleaseWriter(second).missing(writer.acknowledged), [], "keys that were not copied")
 
         eventually(lambda: "covers the time" in second.kubectl("logs", f"deployment/{changes}", check=False), 300, "the backup runs", 2)
         through_proxy().ok("FLUSHALL")
@@ -255,7 +255,7 @@ def test_a_copy_into_a_cluster_and_a_restore_before_a_flush(options):
         second.upgrade(backup={"restore": {"until": flush[1]}})
         succeeded, log = second.run_job("restore")
         assert succeeded, log
-        equal(Writer(second).missing(writer.acknowledged), [], "keys that were not restored")
+        equal(ReleaseWriter(second).missing(writer.acknowledged), [], "keys that were not restored")
 
 
 def test_standalone_without_a_volume(options):
@@ -322,7 +322,7 @@ def test_replication_synchronous(options):
         equal({release.service("tessera-replicas")("ROLE")[0] for _ in range(20)}, {b"slave"})
         host, port = release.service("tessera-sentinel", port=26379)("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
         equal(release.connect(host.decode(), int(port))("ROLE")[0], b"master")
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             writer.check("installed")
             eviction = {"apiVersion": "policy/v1", "kind": "Eviction"}
             replies = [
@@ -375,7 +375,7 @@ def test_replication_with_tls_and_a_secret(options):
         contains(release.refusal(tls={"enabled": False}), "loses all data")
         contains(release.refusal(auth={"nodesExistingSecret": "different"}), "another password for the nodes")
         contains(release.refusal(sentinel={"masterSet": "other"}, skipUpgradeChecks=True), "masterSet cannot change")
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             writer.check("installed")
             release.apply("Secret", "own", stringData={"secret": "second"})
             release.upgrade(auth={"nodesExistingSecret": "copy"})
@@ -405,7 +405,7 @@ def test_users_and_options_change_without_a_restart(options, architecture):
         assert "hidden" not in refusal and "bogus" not in release.get("configmap", "tessera")["data"]["users"]
         contains(release.refusal(auth={"aclUsers": {"kept": {"passwordKey": "missing"}}}), "would be disabled")
 
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             release.apply("Secret", "users", stringData={"kept": "three", "added": "four"})
             auth = {"password": ODD_PASSWORD, "previousPassword": old, "aclUsers": {"gone": None, "added": {"permissions": "+ping"}}}
             release.upgrade(auth=auth, extraConfig="maxmemory 50mb", nodeTimeoutMilliseconds=9000)
@@ -472,7 +472,7 @@ def test_cluster_synchronous(options):
         release.password = release.stored_password()
         check_cluster(release, 3, 1)
         release.helm("test")
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             writer.check("installed")
             pods = release.pod_ids()
             for shards, replicas in ((5, 1), (3, 1), (3, 2), (3, 1)):
@@ -502,7 +502,7 @@ def test_cluster_from_outside_with_too_much_data_to_shrink(options):
         large = [f"large:{number}" for number in range(1000)]
         outside.run([("SETRANGE", key, 100_000, "x") for key in large])
         equal(set(outside.connections), {(ADDRESS, 30000 + pod) for pod in range(4)}, "addresses in redirections")
-        with Writer(release, outside.entry) as writer:
+        with ReleaseWriter(release, outside.entry) as writer:
 
             def shrink_in_vain():
                 release.start_upgrade(cluster={"shards": 3})
@@ -552,7 +552,7 @@ def test_platform_with_assigned_ids_and_a_server_that_hangs(options):
             equal(node("CONFIG", "GET", "cluster-announce-ip")[1].decode(), pod["status"]["podIP"])
             equal(node.info("server")["config_warnings"], "")
         equal(release.get("pdb", "tessera")["spec"]["unhealthyPodEvictionPolicy"], "AlwaysAllow")
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             succeeded, log = release.run_job("backup")
             assert succeeded, log
             hanging = next(name for name in release.pods() if name != release.a_primary())
@@ -573,7 +573,7 @@ def test_platform_with_the_claims_of_an_earlier_release(options):
         release.upgrade(architecture="cluster", cluster={"shards": 4, "replicasPerShard": 0}, auth={"enabled": False})
         check_cluster(release, 4, 0)
         equal({node.info("server")["config_warnings"] for node in release.nodes().values()}, {""})
-        with Writer(release) as writer:
+        with ReleaseWriter(release) as writer:
             writer.check("installed")
             uninstall()
             contains(release.refusal(cluster={"shards": 3}), "have data for 4 pods")

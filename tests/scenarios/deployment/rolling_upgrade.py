@@ -4,29 +4,25 @@ import itertools
 
 import pytest
 
-from support.background import Background
 from support.cluster import Cluster, info_of
 from support.cluster_client import ClusterClient
 from support.resp import Error
 from support.scenario import equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
+from support.writer import Writer
 
 SETTINGS = {"old": None}
 pytestmark = pytest.mark.extended
 
 
-class DocumentWriter(Background):
-    def __init__(self, servers):
-        super().__init__()
-        self.client, self.acknowledged = ClusterClient([server.port for server in servers], patience_s=120), []
-
-    def work(self):
-        for number in itertools.count():
-            if self.stopping.wait(0.002):
-                return
-            if not isinstance(self.client("HSET", f"doc:{number}", "n", number), Error):
-                self.acknowledged.append(number)
+def new_documents(client, acknowledged):
+    for number in itertools.count():
+        if isinstance(client("HSET", f"doc:{number}", "n", number), Error):
+            yield 0
+        else:
+            acknowledged.append(number)
+            yield 1
 
 
 def is_ready(server, synchronous):
@@ -61,16 +57,16 @@ def test_no_write_and_no_definition_is_lost(options, declared, synchronous):
     for command in ("FT.CREATE kept SCHEMA n NUMERIC", "FT.CREATE gone SCHEMA n NUMERIC", "FT.DROPINDEX gone"):
         primary.call(*command.split())
 
-    with DocumentWriter(servers) as writer:
+    client, acknowledged = ClusterClient([server.port for server in servers], patience_s=120), []
+    with Writer(new_documents(client, acknowledged), 0.002) as writer:
         for server in servers:
             equal(server.terminate(), 0)
             server.binary = options.server
             server.start()
             wait_until_all_are_ready()
-            before = len(writer.acknowledged)
-            eventually(lambda: writer.error or len(writer.acknowledged) > before + 100, 120, "writes go on")
+            writer.wait_for_writes(101, 120)
     equal(writer.error, None)
-    equal([number for number in writer.acknowledged if writer.client("HGET", f"doc:{number}", "n") != b"%d" % number], [], "lost writes")
+    equal([number for number in acknowledged if client("HGET", f"doc:{number}", "n") != b"%d" % number], [], "lost writes")
     equal([server.call("FT._LIST") for server in servers], [[b"kept"]] * len(servers))
-    assert servers[0].call("FT.SEARCH", "kept", "*", "LIMIT", 0, 0)[0] >= len(writer.acknowledged)
-    print(f"0 of {len(writer.acknowledged)} acknowledged writes were lost")
+    assert servers[0].call("FT.SEARCH", "kept", "*", "LIMIT", 0, 0)[0] >= len(acknowledged)
+    print(f"0 of {len(acknowledged)} acknowledged writes were lost")

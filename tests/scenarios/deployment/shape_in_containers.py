@@ -8,7 +8,6 @@ import time
 
 import pytest
 
-from support.cluster_client import Writer
 from support.containers import engine
 from support.ports import free_port
 from support.process import temporary_directory
@@ -16,6 +15,7 @@ from support.resp import Client, ProtocolViolation, ReplyError
 from support.scenario import equal
 from support.shaped_cluster import parse_plan
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 pytestmark = [pytest.mark.containers, pytest.mark.long_only, pytest.mark.long_form(5, keys=20000)]
 SETTINGS = {
@@ -90,7 +90,7 @@ def test_six_ten_six_and_a_lost_volume(options):
         for number in range(1, 7):
             nodes.start(number)
         nodes.wait_for("six nodes form", 3)
-        writer = Writer(nodes.ports.values(), keys=options.keys)
+        writer = ClusterWriter(nodes.ports.values(), keys=options.keys)
         writer.interval_s = 0.001
         writer.start()
         eventually(lambda: writer.writes > options.keys, 600, "every key is written")
@@ -116,7 +116,7 @@ def test_six_ten_six_and_a_lost_volume(options):
         nodes.start(victim)
         nodes.wait_for("a primary's lost volume is replaced", 3)
         equal(writer.verify(), [], "lost with the volume")
-        writer.stop()
+        writer.end()
         print(f"  {writer.report()}")
     except Exception:
         for number in sorted(nodes.running):

@@ -9,13 +9,13 @@ import time
 import pytest
 
 from support.cluster import Cluster, node_id
-from support.cluster_client import Writer
 from support.process import Server, run
 from support.resp import encode
 from support.scenario import contains, equal, program_from
 from support.shards import Shards, ended_migration
 from support.slots import SLOTS, key_slot
 from support.wait import eventually
+from support.writer import ClusterWriter
 
 TAG = "moved"
 SLOT = key_slot(TAG)
@@ -79,7 +79,7 @@ def test_all_keys_move_and_replicas_have_them(options):
 def test_writes_go_on_while_slots_go_to_and_fro(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes")
     cluster.create(replicas=1)
-    writer = Writer([server.port for server in cluster.servers])
+    writer = ClusterWriter([server.port for server in cluster.servers])
     writer.start()
     for _ in range(6):
         source, target = source_and_target(cluster)
@@ -88,7 +88,7 @@ def test_writes_go_on_while_slots_go_to_and_fro(options):
         equal((job[b"state"], job[b"message"]), (b"success", b""))
         cluster.wait_until_agreed()
     equal(writer.verify(), [])
-    writer.stop()
+    writer.end()
     equal(writer.failures, {})
     print(writer.report())
 
@@ -97,7 +97,7 @@ def test_writes_go_on_while_slots_go_to_and_fro(options):
 def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
     cluster = Cluster(options.server, 6, appendonly="yes", appendfsync="always", repl_diskless_sync_delay=0)
     cluster.create(replicas=1)
-    writer = Writer([server.port for server in cluster.servers])
+    writer = ClusterWriter([server.port for server in cluster.servers])
     writer.start()
     source, target = source_and_target(cluster)
     with source.client() as client:
@@ -123,7 +123,7 @@ def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
         with eventually(lambda: cluster.primary_of(SLOT), 60, "an owner").client() as client:
             equal(client("CLUSTER", "COUNTKEYSINSLOT", SLOT), 200_000)
     equal(writer.verify(), [])
-    writer.stop()
+    writer.end()
 
 
 @pytest.mark.extended
@@ -347,7 +347,7 @@ def test_slots_go_to_real_servers_and_back_under_load(options):
         cluster = Cluster([options.server, binary, options.server], 3, node_timeout_ms=15_000)
         cluster.create(replicas=0)
         cluster.wait_for_internal_secrets()
-        writer = Writer([server.port for server in cluster.servers], keys=200)
+        writer = ClusterWriter([server.port for server in cluster.servers], keys=200)
         writer.start()
         ours, theirs = cluster.servers[:2]
         for _ in range(3):
@@ -358,7 +358,7 @@ def test_slots_go_to_real_servers_and_back_under_load(options):
                 eventually(lambda: {cluster.primary_of(slot) for slot in (0, 1000, 2000)} == {target}, 30, f"{target} has the slots")
                 cluster.wait_until_agreed()
         equal(writer.verify(), [])
-        writer.stop()
+        writer.end()
         equal(writer.failures, {})
         print(f"{binary}: {writer.report()}")
 

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from support.all_types import Families, Load, fill_all
+from support.all_types import Families, fill_all, random_load
 from support.cluster import info_of
 from support.process import Server
 from support.scenario import equal
@@ -44,8 +44,8 @@ def test_memory_of_a_slot_is_that_of_its_keys(options):
     wait_until_serving(server)
     fill_all(server)
     is_right(server)
-    with Load(server, families) as load:
-        load.moved(3000)
+    with random_load(server, families) as load:
+        load.wait_for_writes(3000, 90)
     is_right(server)
     assert len(told(server)) > 50
     server.terminate()

@@ -10,7 +10,6 @@ import subprocess
 
 import pytest
 
-from support.background import Background
 from support.backups import backup, new_server, send
 from support.browser import Browser
 from support.cluster_tool import program_beside, report, tool
@@ -22,6 +21,7 @@ from support.proxy_port import ProxiedShards
 from support.scenario import contains, equal
 from support.slow_disk import SlowDisks
 from support.wait import eventually
+from support.writer import Writer
 
 SETTINGS = {"screenshots": None}  # keep the browser's screenshots there
 
@@ -39,16 +39,14 @@ CAUSES = {
 OF_THE_MACHINE = {"Stalls", "Slow command"}
 
 
-class Load(Background):
-    def __init__(self, server, commands, pause_s=0.01):
-        super().__init__()
-        self.server, self.commands, self.pause_s = server, commands, pause_s
-
-    def work(self):
-        with self.server.client(timeout_s=120) as client:
+def load_on(server, commands, pause_s=0.01):
+    def pipelines():
+        with server.client(timeout_s=120) as client:
             client("CLIENT", "SETNAME", "worker")
-            while not self.stopping.wait(self.pause_s):
-                client.pipeline(self.commands)
+            while True:
+                yield len(client.pipeline(commands))
+
+    return Writer(pipelines(), pause_s)
 
 
 def open_page(server, *nodes):
@@ -90,7 +88,9 @@ def six_incidents(options):
     reporter = second.client()
     reporter.ok("CLIENT", "SETNAME", "reporter")
     reporter.send_raw(b"GET {c}export\r\n" * 40)
-    with Load(first, [("KEYS", "*nothing*")], 0.1), Load(second, [("INCR", "{c}count")], 0.1), Load(third, [("GET", HOT_KEY)] * 1000):
+    with load_on(first, [("KEYS", "*nothing*")], 0.1), load_on(second, [("INCR", "{c}count")], 0.1), load_on(
+        third, [("GET", HOT_KEY)] * 1000
+    ):
         yield cluster, open_page(*cluster.servers)
 
 
@@ -141,7 +141,7 @@ def test_a_healthy_cache_under_load_has_no_finding(options):
     assert int(cluster.source.info()["evicted_keys"]) > 5000
     equal(set(findings(options, replica)) - OF_THE_MACHINE, set())
 
-    with Load(cluster.source, [("INCR", "{b}count")] * 500):
+    with load_on(cluster.source, [("INCR", "{b}count")] * 500):
         eventually(lambda: int(replica.info()["instantaneous_ops_per_sec"]) > 500, 60, "the replica applies many writes")
         nodes = report(options.server, "status", replica.address, "--timeout=60")["nodes"]
     equal([node["requests_per_second"] < 200 for node in nodes if node["role"] == "replica"], [True])

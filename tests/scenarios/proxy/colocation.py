@@ -8,7 +8,7 @@ from support.certificates import Authority
 from support.cluster_tool import tool
 from support.ports import free_port
 from support.proxy_port import KEYS, ProxiedShards, connect
-from support.queue_load import QueueLoad
+from support.queue_load import queue_load
 from support.scenario import ROOT, contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.shards import owner_seen_by
@@ -46,7 +46,7 @@ def test_a_shape_joins_slots_and_keeps_them_together(options):
     before = cluster.owners()
     client = connect(spare, tls=tls)
     client.ok("AUTH", "pw")
-    with QueueLoad(client, EDGES):
+    with queue_load(client, EDGES):
         eventually(lambda: len(owners_of(EDGES, first)) == 1, 60, "the slots are together")
     cluster.wait_for("done")
     assert {slot for slot, owner in cluster.owners().items() if owner != before[slot]} < set(map(key_slot, EDGES))
@@ -71,7 +71,7 @@ def test_one_node_switches_it_off_and_a_failed_move_is_repeated_later(options):
     cluster = ShapedCluster(options.server, 2, 0, cluster_node_timeout=15_000)
     entry, other = cluster.add(proxy_port=free_port()), cluster.add(cluster_colocate_slots="no")
     cluster.wait_for("done")
-    with QueueLoad(connect(entry), EDGES):
+    with queue_load(connect(entry), EDGES):
         eventually(lambda: "Advice" in tool(options.server, "status", entry.address), 120, interval_s=1)
     cluster.wait_for("done")
     equal(gatherings(cluster), 0)
@@ -89,7 +89,7 @@ def test_status_advises_and_one_command_moves_the_slots(options):
     replica, address = cluster.add_replica(cluster.third), cluster.source.address
     tool(options.server, "colocate", address, says="No slots need to move")
     tool(options.server, "colocate", f"127.0.0.1:{replica.options['proxy-port']}", exit_code=1, says="data port")
-    with QueueLoad(connect(replica), KEYS):
+    with queue_load(connect(replica), KEYS):
         eventually(lambda: "Advice  Moving 2 slots" in tool(options.server, "status", address), 120, interval_s=1)
         replica.call("CONFIG", "SET", "cluster-colocate-max-imbalance", 0)
         tool(options.server, "colocate", address, exit_code=1, says="no shard can take 1 group")

@@ -1,36 +1,32 @@
 """Clients of proxy-port during migrations, hand-overs and crashes."""
 
+import itertools
 import socket
 
 import pytest
 
-from support.background import Background
 from support.in_sync import held_back, wait_for_in_sync
 from support.proxy_port import KEYS, ProxiedShards, connect
 from support.resp import encode
 from support.scenario import contains, equal
 from support.shards import SLOT
 from support.wait import eventually
+from support.writer import Writer
 
 
-class Counter(Background):
+def counters_of(name):
+    return [f"{{{key}}}{name}:{i}" for i in range(3) for key in KEYS]
+
+
+def increments(client, keys):
     """Pipelines of increments. Each must be answered with the next number."""
+    for done in itertools.count(0, 4):
+        equal(client.pipeline([("INCR", key) for key in keys * 4]), [done + step for step in (1, 2, 3, 4) for _ in keys])
+        yield 1
 
-    def __init__(self, server, name):
-        super().__init__()
-        self.client, self.rounds = connect(server), 0
-        self.keys = [f"{{{key}}}{name}:{i}" for i in range(3) for key in KEYS]
 
-    def work(self):
-        while not self.stopping.wait(0.002):
-            expected = [self.rounds * 4 + step for step in (1, 2, 3, 4) for _ in self.keys]
-            equal(self.client.pipeline([("INCR", key) for key in self.keys * 4]), expected)
-            self.rounds += 1
-
-    def goes_on(self):
-        goal = self.rounds + 3
-        eventually(lambda: self.error or self.rounds >= goal, 60, "the counters grow")
-        assert self.error is None, self.error
+def counting(server, name):
+    return Writer(increments(connect(server), counters_of(name)), 0.002)
 
 
 def wait_for_blocked(server, count):
@@ -61,11 +57,11 @@ def test_no_request_fails_during_maintenance(options, synchronous):
     reader.send("XREAD", "BLOCK", 0, "STREAMS", "{b}feed", "$")
     wait_for_blocked(first, 2)
     found = set()
-    with Counter(cluster.target, "one") as one, Counter(replica, "two") as two:
+    with counting(cluster.target, "one") as one, counting(replica, "two") as two:
 
         def goes_on():
-            one.goes_on()
-            two.goes_on()
+            one.wait_for_writes(3)
+            two.wait_for_writes(3)
 
         goes_on()
         cursor = scan_some(client, 0, found, 20)
@@ -78,7 +74,7 @@ def test_no_request_fails_during_maintenance(options, synchronous):
         cluster.wait_until_agreed()
         wait_for_blocked(cluster.source, 2)
         cluster.open_slot()
-        cluster.migrate(one.keys[0], two.keys[3], *list(names)[:200])
+        cluster.migrate(counters_of("one")[0], counters_of("two")[3], *list(names)[:200])
         goes_on()
         found = set()
         scan_some(client, 0, found, 1000)

@@ -1,15 +1,16 @@
 """Every kind of request waits for a primary that does not accept writes yet, and runs once."""
 
 import contextlib
+import itertools
 
 import pytest
 
-from support.background import Background
 from support.halted import execute
 from support.in_sync import wait_for_in_sync
 from support.proxy_port import KEYS, ProxiedShards, connect
 from support.scenario import equal
 from support.wait import eventually
+from support.writer import Writer
 
 SETTINGS = {"failovers": 2}
 
@@ -55,21 +56,15 @@ REQUESTS = {
 }
 
 
-class Caller(Background):
-    def __init__(self, server, kind):
-        super().__init__()
-        self.client, self.kind, self.calls = connect(server), kind, 0
-
-    def work(self):
-        while not self.stopping.wait(0.002):
-            equal(REQUESTS[self.kind](self.client, f"{{{A}}}{self.kind}"), self.calls + 1)
-            self.calls += 1
+def calls(client, kind):
+    for number in itertools.count(1):
+        equal(REQUESTS[kind](client, f"{{{A}}}{kind}"), number, kind)
+        yield 1
 
 
 def wait_for_calls(callers):
-    goals = {caller: caller.calls + 2 for caller in callers}
-    eventually(lambda: all(caller.error or caller.calls >= goal for caller, goal in goals.items()), 60, "all kinds are served")
-    equal({caller.kind: caller.error for caller in callers if caller.error}, {})
+    for caller in callers:
+        caller.wait_for_writes(2)
 
 
 @pytest.mark.sanitized
@@ -84,7 +79,7 @@ def test_no_kind_of_request_fails_or_runs_twice(options):
     shard[0].call("CONFIG", "SET", "min-sync-replicas", 3)
     eventually(lambda: shard[0].info("replication")["sync_accepts_writes"] == "0")
     with contextlib.ExitStack() as stack:
-        callers = [stack.enter_context(Caller(cluster.target, kind)) for kind in REQUESTS]
+        callers = [stack.enter_context(Writer(calls(connect(cluster.target), kind), 0.002)) for kind in REQUESTS]
         eventually(lambda: int(cluster.target.info()["proxy_retried_requests"]) > 20 * len(callers), 60, "the requests wait")
         equal(connect(cluster.target)("EVAL", "return redis.call('EXISTS', KEYS[1])", 1, A), 0, "a script that only reads is served")
         for server in shard:

@@ -12,7 +12,7 @@ import time
 import pytest
 
 from support import process
-from support.all_types import Families, Load, fill_all, fill_bytes, link_is_up, same, wait_until_caught_up
+from support.all_types import Families, fill_all, fill_bytes, link_is_up, random_load, same, wait_until_caught_up
 from support.dataset import Held
 from support.process import Server
 from support.proxy import Proxy
@@ -111,14 +111,14 @@ def test_full_sync_under_load(options):
             primary = primary_of(primary_binary, repl_diskless_sync=diskless)
             fill_all(primary)
             fill_bytes(primary, 300)
-            with Load(primary, families(options), f"sync {diskless}") as load:
-                load.moved(200)
+            with random_load(primary, families(options), f"sync {diskless}") as load:
+                load.wait_for_writes(200, 90)
                 with Proxy(primary.port) as proxy:
                     proxy.limit(12_000_000)  # so that a good part of the load happens during the image
                     replica = replica_of(replica_binary, proxy.port)
-                    load.moved(100)
+                    load.wait_for_writes(100, 90)
                     wait_for_link(replica)
-                    load.moved(200)
+                    load.wait_for_writes(200, 90)
                     proxy.limit(None)
                     load.end()
                     same(primary, replica, what=f"diskless {diskless}")
@@ -135,13 +135,13 @@ def test_partial_resync_of_every_type(options):
             replica = replica_of(replica_binary, proxy.port)
             wait_for_link(replica)
             full, chance = stat(primary, "sync_full"), random.Random(5)
-            with Load(primary, families(options), "partial") as load:
+            with random_load(primary, families(options), "partial") as load:
                 for turn in range(1, 7):
-                    load.moved(50)
+                    load.wait_for_writes(50, 90)
                     partial = stat(primary, "sync_partial_ok")
                     proxy.cut_after(chance.randrange(1, 3000))
                     eventually(lambda: proxy.cuts == turn, 90, "cut in the midst of the stream")
-                    load.moved(50)
+                    load.wait_for_writes(50, 90)
                     # The link may still say that it is up.
                     eventually(lambda: stat(primary, "sync_partial_ok") > partial, 90, "a partial resync")
                     wait_for_link(replica)
@@ -197,11 +197,11 @@ def chained(options, kinds):
         with Proxy(middle.port) as lower:
             last = replica_of(kinds[2], lower.port, repl_backlog_size="16mb", **SILENT)
             wait_for_link(last)
-            with Load(first, families(options), f"chain {os.path.basename(kinds[1])}") as load:
+            with random_load(first, families(options), f"chain {os.path.basename(kinds[1])}") as load:
                 for proxy in (upper, lower, upper):
-                    load.moved(50)
+                    load.wait_for_writes(50, 90)
                     proxy.cut()
-                    load.moved(50)
+                    load.wait_for_writes(50, 90)
                     wait_for_link(middle)
                     wait_for_link(last)
             same(first, middle)
@@ -259,8 +259,8 @@ def test_siblings_follow_the_promoted_one(options):
             heir, sibling = (replica_of(kind, primary.port, repl_backlog_size="8mb", **SILENT) for kind in (heir_kind, sibling_kind))
             for server in (heir, sibling):
                 wait_for_link(server)
-            with Load(primary, families(options), "siblings") as load:
-                load.moved(100)
+            with random_load(primary, families(options), "siblings") as load:
+                load.wait_for_writes(100, 90)
             for server in (heir, sibling):
                 same(primary, server)
             sibling.call("REPLICAOF", "NO", "ONE")  # behind on purpose
@@ -695,19 +695,19 @@ def random_round(options, seed):
     try:
         follow()
         for step in range(4):
-            load = Load(servers[order[0]], families(options), f"{seed}/{step}", only=chance.sample(families(options).names, 4))
+            load = random_load(servers[order[0]], families(options), f"{seed}/{step}", only=chance.sample(families(options).names, 4))
             with load:
                 for _ in range(chance.randrange(1, 6)):
                     fault, proxy = chance.choice(("cut", "cut_after", "freeze", "slow", "kill", "sleep", "resync")), chance.choice(proxies)
                     replica = servers[order[chance.choice((1, 2))]]
-                    load.moved(chance.randrange(1, 100))
+                    load.wait_for_writes(chance.randrange(1, 100), 90)
                     if fault == "cut":
                         proxy.cut()
                     elif fault == "cut_after":
                         proxy.cut_after(chance.randrange(1, 1_000_000))
                     elif fault == "freeze":
                         proxy.freeze()
-                        load.moved(chance.randrange(1, 100))
+                        load.wait_for_writes(chance.randrange(1, 100), 90)
                         proxy.thaw()
                     elif fault == "slow":
                         proxy.limit(chance.choice((300_000, 3_000_000)))
@@ -715,11 +715,11 @@ def random_round(options, seed):
                         replica.options["replicaof"] = replica.call("CONFIG", "GET", "replicaof")[1].split()
                         replica.options["replicaof"] = [word.decode() for word in replica.options["replicaof"]]
                         replica.kill() if chance.random() < 0.5 else replica.terminate()
-                        load.moved(10)
+                        load.wait_for_writes(10, 90)
                         replica.start()
                     elif fault == "sleep":
                         replica.stop()
-                        load.moved(50)
+                        load.wait_for_writes(50, 90)
                         replica.cont()
                     else:
                         replica.call("CONFIG", "SET", "repl-backlog-size", chance.choice((16384, 1 << 20)))

@@ -1,9 +1,10 @@
 """A node that restarts from its AOF continues by a partial resynchronisation, unless its data may differ."""
 
+import contextlib
 import glob
+import itertools
 import os
 import random
-import threading
 
 from support.cluster import Cluster
 from support.process import Server
@@ -11,49 +12,38 @@ from support.resp import Error, ReplyError
 from support.scenario import equal
 from support.one_shard import cluster_shard, group_shard, is_primary, offset_of, primary_of, wait_until_in_sync
 from support.wait import eventually
+from support.writer import Writer
 
 # The node timeout is long, so that a restart causes no failover even on a busy machine.
 OPTIONS = {"appendonly": "yes", "repl_ping_replica_period": 1, "repl_backlog_size": "32mb", "cluster_node_timeout": 30000}
 NOT_READY = (OSError, ReplyError)
 
 
-class Load(threading.Thread):
-    """Sends writes that change the result if they are lost, repeated or applied to another database."""
+def random_batch(chance, tag, databases, number):
+    """Writes that change the result if they are lost, repeated or applied to another database."""
+    key = lambda name: f"{{{tag}}}{name}{chance.randrange(20)}"
+    script = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', 'script') redis.call('INCR', KEYS[1])"
+    choices = [
+        [("SELECT", chance.randrange(databases))],
+        [("MULTI",), ("INCR", key("n")), ("APPEND", key("s"), number), ("EXEC",)],
+        [("SET", key("short"), 1, "PX", 30)],
+        [("PUBLISH", "news", "x" * chance.randrange(200))],
+        [("EVAL", script, 1, key("n"))],
+        [("WAIT", 2, 1)],
+    ]
+    return [("INCR", key("n")), *chance.choice(choices), ("INCR", key("n"))]
 
-    def __init__(self, servers, tag="b", databases=4):
-        super().__init__(daemon=True)
-        self.servers, self.tag, self.databases = servers, tag, databases
-        self.chance, self.batches, self.stopping = random.Random(tag), 0, threading.Event()
 
-    def batch(self):
-        key = lambda name: f"{{{self.tag}}}{name}{self.chance.randrange(20)}"
-        script = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', 'script') redis.call('INCR', KEYS[1])"
-        choices = [
-            [("SELECT", self.chance.randrange(self.databases))],
-            [("MULTI",), ("INCR", key("n")), ("APPEND", key("s"), self.batches), ("EXEC",)],
-            [("SET", key("short"), 1, "PX", 30)],
-            [("PUBLISH", "news", "x" * self.chance.randrange(200))],
-            [("EVAL", script, 1, key("n"))],
-            [("WAIT", 2, 1)],
-        ]
-        return [("INCR", key("n")), *self.chance.choice(choices), ("INCR", key("n"))]
+def load_on(servers, tag="b", databases=4):
+    def batches():
+        chance, numbers = random.Random(tag), itertools.count()
+        while True:
+            with contextlib.suppress(OSError, EOFError), chance.choice(servers).client() as client:
+                while not isinstance(client.pipeline(random_batch(chance, tag, databases, next(numbers)))[-1], Error):
+                    yield 1
+            yield 0
 
-    def run(self):
-        while not self.stopping.wait(0.02):
-            try:
-                with self.chance.choice(self.servers).client() as client:
-                    while not self.stopping.wait(0.005) and not isinstance(client.pipeline(self.batch())[-1], Error):
-                        self.batches += 1
-            except (OSError, EOFError):
-                pass
-
-    def wait_for_writes(self):
-        goal = self.batches + 20
-        eventually(lambda: self.batches >= goal, 60, "writes are accepted")
-
-    def stop(self):
-        self.stopping.set()
-        self.join()
+    return Writer(batches(), 0.005)
 
 
 def full_syncs(servers):
@@ -87,7 +77,7 @@ def restart_in_turn(shards, loads, stop):
     for shard, load in zip(shards, loads):
         # The primary first and last, so that a node which has taken over restarts too.
         for server in (primary_of(shard), *shard):
-            load.wait_for_writes()
+            load.wait_for_writes(20)
             stop(server)
             server.start()
             wait_until_in_sync(shard)
@@ -101,8 +91,8 @@ def check_rolling_restarts(shards, loads, stops):
     for stop in stops:
         restart_in_turn(shards, loads, stop)
     for shard, load in zip(shards, loads):
-        load.wait_for_writes()
-        load.stop()
+        load.wait_for_writes(20)
+        load.end()
         converge(shard)
     equal(full_syncs(servers), before, "full synchronisations")
 
@@ -116,17 +106,17 @@ def test_a_rolling_restart_of_a_cluster(options):
     shards = [[server for server in cluster.servers if port_followed(server) == primary.port] for primary in primaries]
     for shard in shards:
         wait_until_in_sync(shard)
-    check_rolling_restarts(shards, [Load(shard, tag, 1) for shard, tag in zip(shards, "bca")], [Server.terminate])
+    check_rolling_restarts(shards, [load_on(shard, tag, 1) for shard, tag in zip(shards, "bca")], [Server.terminate])
 
 
 def test_each_node_of_a_shard_is_killed(options):
     shard = cluster_shard(options.server, **OPTIONS)
-    check_rolling_restarts([shard], [Load(shard)], [Server.kill])
+    check_rolling_restarts([shard], [load_on(shard)], [Server.kill])
 
 
 def test_a_rolling_restart_of_a_group(options):
     group = group_shard(options.server, **OPTIONS)
-    check_rolling_restarts([group], [Load(group)], [Server.terminate, Server.kill])
+    check_rolling_restarts([group], [load_on(group)], [Server.terminate, Server.kill])
 
 
 def test_a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(options):

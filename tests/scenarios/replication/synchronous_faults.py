@@ -24,6 +24,7 @@ from support.in_sync import cut_replication, restore_replication
 from support.resp import Error, ReplyError
 from support.volume import Volume
 from support.wait import eventually
+from support.writer import Writer
 
 pytestmark = pytest.mark.long_only
 SETTINGS = {
@@ -80,9 +81,9 @@ class Load:
     """One writer adds numbers to a few sets, and one reader reads the sets."""
 
     def __init__(self, servers, keys):
-        self.keys, self.ended = keys, threading.Event()
+        self.keys = keys
         self.acknowledged, self.refused, self.read, self.uncommitted = set(), set(), set(), 0
-        self.threads = [threading.Thread(target=self._run, args=(step, Caller(servers))) for step in (self._write, self._read)]
+        self.threads = [Writer(self._steps(step, Caller(servers)), 0.04) for step in (self._write, self._read)]
 
     def __enter__(self):
         for thread in self.threads:
@@ -90,15 +91,15 @@ class Load:
         return self
 
     def __exit__(self, *_):
-        self.ended.set()
         for thread in self.threads:
-            thread.join()
+            thread.end()
+        assert not any(thread.error for thread in self.threads), [thread.error for thread in self.threads]
 
-    def _run(self, step, caller):
-        for number in itertools.count():
-            if self.ended.wait(0.04):
-                return caller.close()
-            step(caller, self.keys[number % len(self.keys)], number)
+    def _steps(self, step, caller):
+        with contextlib.closing(caller):
+            for number in itertools.count():
+                step(caller, self.keys[number % len(self.keys)], number)
+                yield 1
 
     def _write(self, caller, key, number):
         reply = caller("SADD", key, number)

@@ -11,7 +11,7 @@ from support.process import Server, run, temporary_directory
 from support.resp import Error, encode
 from support.scenario import Skip, contains, equal
 from support.wait import eventually
-from support.writer import Writer, check
+from support.writer import PipelineWriter, check
 
 pytestmark = pytest.mark.long_form(10, loops=60, seed=7)
 SETTINGS = {
@@ -22,7 +22,7 @@ SETTINGS = {
 
 
 def begin(server, first=0, count=3):
-    writers = [Writer(server.port, n, first) for n in range(count)]
+    writers = [PipelineWriter(server.port, n, first) for n in range(count)]
     for writer in writers:
         writer.start()
     eventually(lambda: all(writer.acknowledged or writer.error for writer in writers), 30, ignore=())

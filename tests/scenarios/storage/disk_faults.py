@@ -14,7 +14,7 @@ from support.resp import Error, encode
 from support.scenario import contains, equal
 from support.volume import Volume
 from support.wait import eventually
-from support.writer import Writer
+from support.writer import PipelineWriter
 
 pytestmark = pytest.mark.long_form(20, rounds=30, damages=300, seed=7)
 SETTINGS = {
@@ -76,7 +76,7 @@ def on_full_volume(options, kind, policy, **more):
         # A little room, so that the end comes at another byte each time and in the middle of other work.
         ballast = volume.fill()
         os.truncate(ballast, os.path.getsize(ballast) - chance.randrange(1, 1 << 17))
-        writer = Writer(server.port, 0, first=round * 1_000_000, keys=2000)
+        writer = PipelineWriter(server.port, 0, first=round * 1_000_000, keys=2000)
         writer.start()
         with server.client(timeout_s=60) as client:
             work = chance.choice(["BGSAVE", "BGREWRITEAOF", "SAVE", "PING"])
@@ -100,7 +100,7 @@ def on_full_volume(options, kind, policy, **more):
             for path in [ballast, *others]:
                 os.remove(path)
             recovered(server)
-        writer.stopping = True
+        writer.stopping.set()
         writer.join(60)
         if cluster:
             eventually(lambda: server.call("CLUSTER", "SAVECONFIG") == b"OK", 60)

@@ -2,20 +2,19 @@
 
 import os
 import re
-import threading
 
 import pytest
 
 from support.all_types import commands_of_every_type, differences, fill_all, same
 from support.cluster import Cluster, node_id, nodes_seen_by
-from support.cluster_client import Writer
 from support.dataset import Held, read_all, read_database
 from support.manual import carry_out, recipe
 from support.process import Server
-from support.resp import Client, Error
+from support.resp import Client
 from support.scenario import contains, equal
 from support.slots import key_slot
 from support.wait import eventually
+from support.writer import ClusterWriter, PipelineWriter
 
 pytestmark = pytest.mark.against("debian", "redis-8", "valkey")
 
@@ -36,21 +35,11 @@ def start_as_told(block, server, **variables):
     return "\n".join(lines)
 
 
-class Counter(threading.Thread):
-    """A client of the old server that counts; what was acknowledged must be found on the new one."""
-
-    def __init__(self, port):
-        super().__init__(daemon=True)
-        self.port, self.acknowledged, self.refused, self.reads, self.ending = port, 0, None, 0, False
-
-    def run(self):
-        with Client(self.port, timeout_s=60) as client:
-            while not self.ending:
-                reply = client("SET", "counter", self.acknowledged + 1)
-                if isinstance(reply, Error):
-                    self.refused = reply
-                    return
-                self.acknowledged += 1
+def counter_at(port):
+    """A client that counts in one key until it is refused."""
+    counter = PipelineWriter(port, "counter", first=1, depth=1, transactions=False, timeout_s=60)
+    counter.keys = ["counter"]
+    return counter
 
 
 def test_a_single_server(options):
@@ -60,20 +49,20 @@ def test_a_single_server(options):
     fill_all(old, databases=(0, 5))
     old.call("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
     places = {"OLD_HOST": "127.0.0.1", "OLD_PORT": old.port, "NEW_HOST": "127.0.0.1", "NEW_PORT": new.port, "NEW_DIR": new.directory}
-    counter = Counter(old.port)
+    counter = counter_at(old.port)
     counter.start()
     carry_out(start_as_told(start, new, **places), **places)
-    eventually(lambda: counter.acknowledged > 100, 60, "the client counts")
+    eventually(lambda: counter.writes > 100, 60, "the client counts")
     old.call("FUNCTION", "LOAD", "#!lua name=later\nredis.register_function('g', function() return 2 end)")
     functions = old.call("FUNCTION", "DUMP")
     carry_out(switch, **places)
     counter.join(60)
-    assert counter.refused is not None and counter.refused.startswith(b"READONLY"), counter.refused
+    assert counter.refusal is not None and counter.refusal.startswith(b"READONLY"), counter.refusal
     equal(sorted(library[1] for library in new.call("FUNCTION", "LIST")), [b"later", b"lib"], "libraries kept")
     contains(new.call("FUNCTION", "DUMP"), b"register_function")
     equal(Server(options.reference).start().call("FUNCTION", "RESTORE", new.call("FUNCTION", "DUMP")), b"OK")
     equal(new.call("FUNCTION", "RESTORE", functions, "REPLACE"), b"OK")
-    equal(int(new.call("GET", "counter")), counter.acknowledged, "the last acknowledged write")
+    equal(int(new.call("GET", "counter")), counter.acknowledged["counter"], "the last acknowledged write")
     equal(new.info("replication")["role"], "master")
     # The old one follows.
     fill_all(new, ":after")
@@ -81,13 +70,13 @@ def test_a_single_server(options):
     same(new, old)
     # And back, with the same commands.
     back = {"OLD_HOST": "127.0.0.1", "OLD_PORT": new.port, "NEW_HOST": "127.0.0.1", "NEW_PORT": old.port}
-    counter = Counter(new.port)
+    counter = counter_at(new.port)
     counter.start()
-    eventually(lambda: counter.acknowledged > 100, 60, "the client counts")
+    eventually(lambda: counter.writes > 100, 60, "the client counts")
     carry_out(switch, **back)
     counter.join(60)
-    assert counter.refused is not None and counter.refused.startswith(b"READONLY"), counter.refused
-    equal(int(old.call("GET", "counter")), counter.acknowledged, "the last acknowledged write")
+    assert counter.refusal is not None and counter.refusal.startswith(b"READONLY"), counter.refusal
+    equal(int(old.call("GET", "counter")), counter.acknowledged["counter"], "the last acknowledged write")
     eventually(lambda: new.info("replication")["master_link_status"] == "up", 60, "the new one follows")
     same(old, new)
     equal(old.call("FCALL", "g", 0), 2, "a function that was there and back")
@@ -119,7 +108,7 @@ def test_a_cluster(options):
         return held
 
     expected = contents(old)
-    writer = Writer([s.port for s in old.servers]).start()
+    writer = ClusterWriter([s.port for s in old.servers]).start()
     olds, news = list(old.servers), []
     try:
         for server in olds:
@@ -149,7 +138,7 @@ def test_a_cluster(options):
         assert not found, found
         equal(writer.verify(), [], "acknowledged writes lost")
     finally:
-        writer.stop()
+        writer.end()
         print(f"    {writer.report()}")
 
 

@@ -1,48 +1,18 @@
 """kill -9 under load with `appendfsync always`, again and again: every acknowledged write is there after the restart."""
 
 import random
-import threading
 import time
 
 import pytest
 
 from support.process import Server, run
-from support.resp import Client, encode
 from support.wait import eventually
+from support.writer import PipelineWriter
 
 pytestmark = pytest.mark.long_form(10, loops=100, seed=7)
 SETTINGS = {"loops": 10, "writers": 4, "pipeline": 16, "seed": 1}
 
 KEYS = 200
-
-
-class PipeliningWriter(threading.Thread):
-    """Overwrites its own keys with growing numbers, several requests in flight, until the connection breaks."""
-
-    def __init__(self, port, number, first, depth):
-        super().__init__(daemon=True)
-        self.port, self.number, self.next, self.depth = port, number, first, depth
-        self.sent, self.acknowledged, self.deleted = {}, {}, {}
-        self.error = None
-
-    def run(self):
-        try:
-            with Client(self.port, timeout_s=60) as client:
-                while True:
-                    batch = []
-                    for _ in range(self.depth):
-                        self.next += 1
-                        batch.append((f"w{self.number}:{self.next % KEYS}", self.next))
-                    self.sent.update(batch)
-                    client.socket.sendall(b"".join(encode(("SET", key, value)) for key, value in batch))
-                    for key, value in batch:
-                        reply = client.read()
-                        if reply != b"OK":
-                            self.error = reply
-                            return
-                        self.acknowledged[key] = value
-        except (ConnectionError, TimeoutError):
-            pass
 
 
 def plug_loop(options, **server_options):
@@ -51,7 +21,7 @@ def plug_loop(options, **server_options):
     acknowledged, sent, total = {}, {}, 0
     next_number = 0
     for loop in range(options.loops):
-        writers = [PipeliningWriter(server.port, n, next_number, options.pipeline) for n in range(options.writers)]
+        writers = [PipelineWriter(server.port, n, next_number, options.pipeline, KEYS, timeout_s=60) for n in range(options.writers)]
         for writer in writers:
             writer.start()
         eventually(lambda: all(len(w.acknowledged) >= KEYS // 2 or w.error for w in writers), 60, "all writers write", ignore=())
@@ -63,10 +33,10 @@ def plug_loop(options, **server_options):
         for writer in writers:
             writer.join(90)
             assert not writer.is_alive() and writer.error is None, writer.error
-            total += writer.next - next_number
+            total += writer.writes
             acknowledged.update(writer.acknowledged)
             sent.update(writer.sent)
-        next_number = max(writer.next for writer in writers)
+        next_number = max(next(writer.numbers) for writer in writers)
         server.start()
         with server.client() as client:
             keys = sorted(sent)

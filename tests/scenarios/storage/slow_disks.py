@@ -20,7 +20,7 @@ from support.slots import key_slot
 from support.slow_disk import HUNG, SlowDisks
 from support.volume import Volume
 from support.wait import eventually
-from support.writer import Writer, check
+from support.writer import PipelineWriter, check
 
 pytestmark = pytest.mark.long_form(10, rounds=150, seed=7)
 SETTINGS = {"rounds": 6, "seed": 1}  # of the power losses
@@ -133,7 +133,7 @@ def shard_of_cluster(binary, cluster_node_timeout, **settings):
 def test_a_primary_with_a_hung_disk_hands_over(options, disks, shard, call):
     servers = shard(options.server, prefix=disks.prefix, appendonly="yes", appendfsync=HANGS[call][0], cluster_node_timeout=2000)
     old = primary_of(servers)
-    writer = Writer(old.port, 0)
+    writer = PipelineWriter(old.port, 0)
     writer.start()
     eventually(lambda: writer.acknowledged, 60, "writes are acknowledged")
     disks.hang(old)
