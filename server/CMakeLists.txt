@@ -100,7 +100,8 @@ if(NOT BUILD_SHARED_LIBS)  # a header that is compiled for a shared library does
 endif()
 # The linker keeps the first copy that it sees of each inline function and template. The tools are less optimised than the server,
 # so all of the server's libraries are named before them. Left to itself, CMake would put a library after those that use it.
-target_link_libraries(tessera-server PRIVATE server_parts ${below} server_search_engine server_command_line ${TESSERA_ALLOCATOR_LIBRARY})
+string(REPLACE "server_search;" "server_search;server_search_engine;" server_libraries "server_parts;${below}")
+target_link_libraries(tessera-server PRIVATE ${server_libraries} server_command_line ${TESSERA_ALLOCATOR_LIBRARY})
 
 # The program chooses between the server and the tools by the name under which it runs.
 add_custom_command(TARGET tessera-server POST_BUILD COMMAND ${CMAKE_COMMAND} -E create_symlink tessera-server tessera-cluster)
