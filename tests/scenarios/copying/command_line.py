@@ -4,6 +4,7 @@ import os
 import pty
 import re
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -63,6 +64,26 @@ def test_a_host_and_a_port_as_in_redis_cli(options):
     assert os.path.exists(f"{path}/MANIFEST")
     tool(options.server, "-h", server.host, "-p", server.port, "status", "--timeout=1m30s", "--user=", says="Single server")
     contains(run([options.server, "--restore", path, "--check"]), "The files are valid")
+
+
+def test_a_lone_copy_of_the_server_has_the_tools(options):
+    program = shutil.copy(options.server, temporary_directory())
+    alone, server, path = ["env", f"PATH={temporary_directory()}", program], new_server(options), new_path()
+    contains(run([*alone, "--backup", path, "--address", server.address]), "Backed up")
+    contains(run([*alone, "--restore", path, "--check"]), "The files are valid")
+    for command in ("status", "copy", "compare", "cut-over", "history", "colocate"):
+        contains(run([*alone, f"--{command}", "--help"]), f"usage: tessera-cluster {command} ")
+
+
+def test_a_tool_does_not_have_the_process_name_of_a_server(options):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(60)
+        with subprocess.Popen([options.server, "--status", "-p", str(silent.getsockname()[1]), "--timeout=5m"]) as status:
+            try:
+                with silent.accept()[0]:
+                    equal(Path(f"/proc/{status.pid}/comm").read_text(), "tessera-cluster\n")
+            finally:
+                status.kill()
 
 
 def test_a_password_in_a_url_is_used_and_never_shown(options):

@@ -99,6 +99,7 @@ def test_the_package_follows_debians_policy(options):
     package = debian_package(options.server, directory)
     run(["dpkg-deb", "-x", package, directory])
     equal(sorted(os.listdir(f"{directory}/usr/share/man/man1")), ["tessera-cluster.1.gz", "tessera-server.1.gz"])
+    equal(os.readlink(f"{directory}/usr/bin/tessera-cluster"), "tessera-server")
     with open(f"{directory}/usr/share/doc/tessera/copyright") as file:
         notices = file.read()
     for library in ("Lua 5.1", "LuaJIT", "libbacktrace", "libiberty", "xxHash", "Boost", "CLI11"):
