@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "cluster/copies/restart.h"
 #include "tests/sim/sync_run.h"
 
 namespace tessera::sim {
@@ -63,6 +64,36 @@ TEST(SyncScenario, ARequestToTakeOverArrivesLate) {
     EXPECT_EQ(std::ranges::count(w.core(0).in_sync().required, w.core(1).self()), 1) << "it may win";
     w.DelayNetwork(1, 0, 5 * kNodeTimeoutMs, 0);
     w.Run(10 * kNodeTimeoutMs);
+  });
+}
+
+// A new primary restarts before its first write, and its predecessor has skipped ahead in its offsets.
+TEST(SyncScenario, AnAbandonedHistoryDoesNotWinByItsOffset) {
+  RunInGroup(2, {.target = -1, .min = 1}, [](World& w) {
+    w.HoldReplication(2, 2 * kNodeTimeoutMs, 0);
+    w.Run(kNodeTimeoutMs / 5);
+    w.mutable_config().log_sync = 0;
+    w.Run(kNodeTimeoutMs / 5);  // only node 1 will keep these writes
+    w.Crash(0, World::Death::kPower);
+    w.mutable_config().log_sync = 1;
+    w.Isolate(1);
+    w.Restart(0);
+    ASSERT_TRUE(Await(w, [&] { return w.server(0).offset() >= cluster::kOffsetsSkipped; }));
+    w.MendNetwork();
+    w.Isolate(0);
+    ASSERT_TRUE(AwaitPromotion(w, 1));
+    w.Run(10);
+    for (const int n : {1, 2}) w.Crash(n, World::Death::kProcess);
+    w.MendNetwork();
+    for (const int n : {1, 2}) w.Restart(n);
+
+    const cluster::NodeView& predecessor = *w.core(1).Find(w.core(0).self().view());
+    ASSERT_TRUE(Await(w, [&] {
+      return w.core(1).ComparesWithReplicas() && predecessor.primary == w.core(1).self() &&
+             predecessor.copy.offset >= cluster::kOffsetsSkipped;
+    })) << "the run does not reach its case";
+    ASSERT_TRUE(Await(w, [&] { return !w.core(1).ComparesWithReplicas(); }));
+    EXPECT_TRUE(ServesSlots(w.core(1).me())) << "it has handed over";
   });
 }
 
