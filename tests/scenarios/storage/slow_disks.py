@@ -157,9 +157,9 @@ def test_roles_stay_if_all_disks_are_slow(options, disks):
     for server in servers:
         disks.slow_down(server, sync_s=2.5)
     with primary.client(timeout_s=60) as client:
-        for number in range(5):
-            reply = client("SET", "k", number)
-            assert reply == b"OK" or reply.code in ("UNCOMMITTED", "MISCONF"), reply
+        replies = [client("SET", "k", number) for number in range(5)]
+    assert all(reply == b"OK" or reply.code in ("UNCOMMITTED", "MISCONF") for reply in replies), replies
+    assert b"OK" in replies, f"no write was acknowledged: {replies}"
     equal([is_primary(server) for server in servers], [server is primary for server in servers])
 
 
