@@ -1,6 +1,7 @@
 # The tests that are written in C++. pytest finds those in Python (pytest.ini).
 # tests/run runs those without the label `extended` in the preset quick. With --all, it runs those with the label `seeds` in the
-# preset release, and all others in the preset asan. COST says which tests start first.
+# preset release, and all others in the preset asan. Those with the label `compiles` end before the tests that depend on time start.
+# The stages of --all call tests/lint themselves; its entry here serves `tests/run --all lint`. COST says which tests start first.
 
 # The tests' own code takes longer to compile than to run. With sanitizers, -O0 compiles no faster, and its copies of inline functions
 # would replace the optimised ones of the shared libraries.
@@ -11,7 +12,7 @@ endif()
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 36)
 
 add_test(NAME lint COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint)
-set_tests_properties(lint PROPERTIES LABELS extended COST 1000 TIMEOUT 1800)
+set_tests_properties(lint PROPERTIES LABELS "extended;lint" COST 1000 TIMEOUT 1800)
 
 # One test program per folder of sources; each is one CTest entry.
 add_custom_target(unit_tests)
@@ -45,7 +46,7 @@ add_subdirectory(docs)
 # The processor-specific code, cross-compiled and emulated. tests/long does the same with the whole server.
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   add_test(NAME processor/arm64 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/processor/cross-check ${TESSERA_ARM64_OPTIONS})
-  set_tests_properties(processor/arm64 PROPERTIES LABELS extended SKIP_RETURN_CODE 77)
+  set_tests_properties(processor/arm64 PROPERTIES LABELS "extended;compiles" SKIP_RETURN_CODE 77)
 endif()
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a run is a few hundred thousand steps.

@@ -70,6 +70,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Func
     for item in items:
         if config.option.long or config.option.set:
             item.add_marker(pytest.mark.timeout(0), append=False)
+        if "options" not in item.fixturenames:
+            item.add_marker(pytest.mark.no_server)
         if item.get_closest_marker("containers"):
             item.add_marker(pytest.mark.extended)
             item.add_marker(pytest.mark.xdist_group("containers"))

@@ -50,6 +50,7 @@ def check(done):
 @pytest.mark.extended
 @pytest.mark.timeout(2700)
 @pytest.mark.parametrize("name", RUNS)
+@pytest.mark.timed
 def test_run(options, name):
     check(run(options, RUNS[name]))
 

@@ -45,6 +45,7 @@ def test_maxclients(options):
     equal(clients[0].info("clients")["maxclients"], "20")
 
 
+@pytest.mark.timed
 def test_idle_clients_are_dropped(options):
     server = Server(options.server, timeout=1).start()
     idle, busy = server.client(), server.client()

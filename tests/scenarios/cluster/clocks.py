@@ -34,6 +34,7 @@ def state_changes(cluster):
 
 
 @pytest.mark.extended
+@pytest.mark.timed
 def test_wall_clocks_are_set(options):
     """Nobody notices, but for the dates that users are shown."""
     cluster = built(options)

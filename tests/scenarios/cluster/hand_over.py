@@ -15,7 +15,7 @@ from support.slots import key_slot
 from support.wait import eventually
 from support.writer import ClusterWriter
 
-pytestmark = pytest.mark.long_form(15, rounds=100)
+pytestmark = [pytest.mark.timed, pytest.mark.long_form(15, rounds=100)]
 SETTINGS = {
     "rounds": 5,  # hand-overs under load
     "gap_ms": 200,  # allowed median of the write gap

@@ -15,7 +15,7 @@ from support.resp import ReplyError, parse_info
 from support.scenario import contains, equal
 from support.wait import eventually
 
-pytestmark = pytest.mark.long_form(30, rounds=100)
+pytestmark = [pytest.mark.timed, pytest.mark.long_form(30, rounds=100)]
 SETTINGS = {
     "rounds": 3,  # moves of the whole cluster
 }

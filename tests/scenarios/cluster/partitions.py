@@ -20,7 +20,7 @@ from support.resp import Client, Error
 from support.slots import key_slot
 from support.wait import eventually
 
-pytestmark = [pytest.mark.extended, pytest.mark.long_form(60, rounds=100), pytest.mark.in_child(launch=namespaces.run_inside)]
+pytestmark = [pytest.mark.timed, pytest.mark.extended, pytest.mark.long_form(60, rounds=100), pytest.mark.in_child(launch=namespaces.run_inside)]
 SETTINGS = settings(node_timeout_ms=3000, ballast=300)
 
 SHAPES = []

@@ -147,6 +147,7 @@ def test_evictions_do_not_lead_to_more(options):
     assert 90_000 < left < 99_000, f"{left} keys are left"
 
 
+@pytest.mark.timed
 def test_a_flush_does_not_hold_others_up(options):
     for mode in ("SYNC", "ASYNC"):
         server = Server(options.server, enable_debug_command="yes").start()

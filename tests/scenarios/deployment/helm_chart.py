@@ -71,7 +71,7 @@ def labels_in(text):
     return set(re.findall(r'app\.kubernetes\.io/(\w+): "?(\w+)', text))
 
 
-def test_each_architecture_lints_and_has_its_objects(options):
+def test_each_architecture_lints_and_has_its_objects():
     common = {
         "ConfigMap tessera", "ConfigMap tessera-dashboard", "CronJob tessera-backup", "CronJob tessera-restore", "NetworkPolicy tessera",
         "Pod tessera-test", "PrometheusRule tessera", "Secret tessera", "Secret tessera-nodes", "Service tessera", "Service tessera-nodes",
@@ -147,7 +147,7 @@ def test_the_commands_of_the_copy_and_of_the_continuous_backup_work(options):
     equal(target.call("KEYS", "*"), [b"a:1"])
 
 
-def test_backups_accept_a_new_source_on_request_or_without_volumes(options):
+def test_backups_accept_a_new_source_on_request_or_without_volumes():
     common = merged(COMMON, {"backup": {"follow": {"enabled": True}}})
     for values in ({}, {"backup": {"acceptNewSource": True}}, {"persistence": {"enabled": False}}):
         objects = render(merged(common, values))
@@ -174,7 +174,7 @@ def test_backups_in_an_object_store_need_no_claim(options):
             equal(server.call("DEL", "key"), 1)
 
 
-def test_the_proxy_service_leads_to_proxy_port(options):
+def test_the_proxy_service_leads_to_proxy_port():
     values = merged(EVERYTHING["cluster"], {"cluster": {"proxy": True}})
     helm("lint", "--strict", values=values)
     objects = render(values)
@@ -186,7 +186,7 @@ def test_the_proxy_service_leads_to_proxy_port(options):
         assert ("Service", "tessera-proxy") not in without and "proxy-port" not in without["ConfigMap", "tessera"]
 
 
-def test_only_changes_that_a_pod_cannot_apply_restart_it(options):
+def test_only_changes_that_a_pod_cannot_apply_restart_it():
     def pod(**changes):
         values = merged(
             {"architecture": "cluster", "auth": {"password": "one", "nodesExistingSecret": "nodes", "usersExistingSecret": "users"}},
@@ -224,7 +224,7 @@ def test_pods_can_apply_every_option_that_does_not_restart_them(options):
     equal({name: reply for name, reply in replies.items() if reply != b"OK"}, {})
 
 
-def test_tiering_gets_a_scratch_volume_that_is_larger_than_its_file(options):
+def test_tiering_gets_a_scratch_volume_that_is_larger_than_its_file():
     yaml = pytest.importorskip("yaml")
     assert "tiering" not in render({})["StatefulSet", "tessera"]
     claim = {"accessModes": ["ReadWriteOnce"], "storageClassName": "ssd", "resources": {"requests": {"storage": "1Ti"}}}
@@ -245,7 +245,7 @@ def test_tiering_gets_a_scratch_volume_that_is_larger_than_its_file(options):
         equal(re.findall("tiering.*", files["run-time-options"]), ["tiering-max-size"])
 
 
-def test_bad_values_are_refused_with_the_reason(options):
+def test_bad_values_are_refused_with_the_reason():
     for values, reason in [
         ({"architecture": "sentinel"}, "architecture"),
         ({"replica": {"replicaCount": 3}}, "replica"),
@@ -271,7 +271,7 @@ def test_bad_values_are_refused_with_the_reason(options):
         contains(helm("template", values=values, check=False).partition("Error: ")[2], reason)
 
 
-def test_values_for_particular_platforms(options):
+def test_values_for_particular_platforms():
     cluster = EVERYTHING["cluster"]
     objects = render(cluster)
     contains(objects["StatefulSet", "tessera"], "terminationGracePeriodSeconds: 3600\n")
@@ -301,7 +301,7 @@ def test_values_for_particular_platforms(options):
         contains(objects[pod], " a: b")
 
 
-def test_an_installation_needs_a_pod_for_each_claim_with_data(options):
+def test_an_installation_needs_a_pod_for_each_claim_with_data():
     def install(shards, claims, recorded=None, **values):
         objects = [{"kind": "PersistentVolumeClaim", "metadata": {"name": f"data-{name}"}} for name in claims]
         if recorded:
@@ -573,7 +573,7 @@ def stop_pod(keyspace="db0:keys=1", **variables):
     )
 
 
-def test_a_pod_that_may_be_leaving_does_not_stop_with_its_keys(options):
+def test_a_pod_that_may_be_leaving_does_not_stop_with_its_keys():
     equal(stop_pod(WANTED="4x1"), "")
     equal(stop_pod(WANTED="3x1"), "chart: this pod is drained")
     equal(stop_pod(WANTED="3x1", CACHED="4x1"), "chart: this pod is drained")

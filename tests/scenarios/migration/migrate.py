@@ -6,6 +6,8 @@ import select
 import threading
 import time
 
+import pytest
+
 from support.cluster import Cluster, node_id
 from support.cluster_client import ClusterClient
 from support.process import Server
@@ -73,6 +75,7 @@ def test_passwords(options):
         equal(there("MGET", "k", "k2"), [b"v", b"v"])
 
 
+@pytest.mark.timed
 def test_silent_and_dead_targets(options):
     source, target = Server(options.server).start(), Server(options.server).start()
     with source.client() as here, source.client() as bystander:

@@ -3,6 +3,8 @@
 import os
 import time
 
+import pytest
+
 from support.cluster import info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Error
@@ -65,6 +67,7 @@ def test_links_break(options):
         equal(client("DEBUG", "CLUSTERLINK", "KILL", "to", "x"), b"ERR Unknown node x")
 
 
+@pytest.mark.timed
 def test_pings_as_often_as_wanted(options):
     first, _ = pair(options)
     sent = lambda: int(info_of(first)["cluster_stats_messages_ping_sent"])  # noqa: E731

@@ -411,6 +411,7 @@ def test_output_buffer_limit_during_the_image(options):
             kill(primary, replica)
 
 
+@pytest.mark.timed
 def test_slow_replica(options):
     """A thin line for image and stream; clients of the primary do not feel it."""
     for primary_binary, replica_binary in directions(options):

@@ -151,6 +151,7 @@ def test_a_primary_with_a_hung_disk_hands_over(options, disks, shard, call):
 
 
 @pytest.mark.extended
+@pytest.mark.timed
 def test_roles_stay_if_all_disks_are_slow(options, disks):
     servers = cluster_shard(options.server, prefix=disks.prefix, appendonly="yes", appendfsync="always", cluster_node_timeout=2000)
     primary = primary_of(servers)
