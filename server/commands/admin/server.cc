@@ -91,14 +91,7 @@ constexpr ArgSpec kModuleLoadexArgs[] = {{.name = "path"},
                                          {.name = "args", .flags = kOptional | kMultiple, .token = "ARGS"}};
 constexpr ArgSpec kModuleUnloadArgs[] = {{.name = "name"}};
 constexpr CommandRow kModuleSubcommands[] = {
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .handler = ReplyWithHelp,
-     .group = Group::kServer,
-     .since = "5.0.0",
-     .complexity = "O(1)",
-     .summary = "Lists the subcommands."},
+    HelpSubcommand(Group::kServer, "5.0.0"),
     {.name = "list",
      .arity = 2,
      .flags = kAdmin | kNoScript,

@@ -8,6 +8,7 @@
 #include "server/clients/clients.h"
 #include "server/commands/admin/memory_prefixes.h"
 #include "server/commands/data.h"
+#include "server/commands/help.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
@@ -294,15 +295,7 @@ constexpr CommandRow kObjectRows[] = {
      .summary = "Returns the logarithmic counter of how often a key is used.",
      .args = kOneKey,
      .tips = kNondeterministic},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .acl = kAclKeyspace,
-     .handler = ObjectHelp,
-     .group = Group::kGeneric,
-     .since = "6.2.0",
-     .complexity = "O(1)",
-     .summary = "Lists the subcommands."},
+    HelpSubcommand(Group::kGeneric, "6.2.0", kAclKeyspace, ObjectHelp),
     {.name = "idletime",
      .arity = 3,
      .flags = kReadOnly | kIgnoresValues,
@@ -345,14 +338,7 @@ constexpr CommandRow kMemoryRows[] = {
      .complexity = "O(1)",
      .summary = "Reports likely memory problems.",
      .tips = kMemoryDoctorTips},
-    {.name = "help",
-     .arity = 2,
-     .flags = kLoading | kStale,
-     .handler = MemoryHelp,
-     .group = Group::kServer,
-     .since = "4.0.0",
-     .complexity = "O(1)",
-     .summary = "Lists the subcommands."},
+    HelpSubcommand(Group::kServer, "4.0.0", 0, MemoryHelp),
     {.name = "malloc-stats",
      .arity = 2,
      .handler = MemoryMallocStats,

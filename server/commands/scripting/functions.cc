@@ -276,7 +276,7 @@ constexpr CommandRow kSubcommands[] = {
      .across = {.forwarding = Forwarding::kReadsSettings}},
     With({.forwarding = Forwarding::kSharedSetting},
          Writer("flush", -2, 0, Flush, kFlushArgs, "Deletes all libraries.")),
-    ScriptHelpCommand("7.0.0"),
+    HelpSubcommand(Group::kScripting, "7.0.0", kAclScripting),
     ScriptKillCommand<RunningScript::Purpose::kFunctions>("7.0.0",
                                                           "Stops the running function, unless it has written."),
     {.name = "list",

@@ -4,7 +4,6 @@
 #include <span>
 #include <string_view>
 
-#include "server/commands/help.h"
 #include "server/execution/context.h"
 #include "server/rows/command.h"
 #include "server/scripting/scripts.h"
@@ -41,18 +40,6 @@ constexpr CommandRow ScriptCommand(std::string_view name, std::string_view since
           .complexity = "Depends on the script.",
           .summary = summary,
           .args = args};
-}
-
-constexpr CommandRow ScriptHelpCommand(std::string_view since) {
-  return {.name = "help",
-          .arity = 2,
-          .flags = kLoading | kStale,
-          .acl = kAclScripting,
-          .handler = ReplyWithHelp,
-          .group = Group::kScripting,
-          .since = since,
-          .complexity = "O(1)",
-          .summary = "Lists the subcommands."};
 }
 
 template <RunningScript::Purpose purpose>

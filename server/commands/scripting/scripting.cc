@@ -121,7 +121,7 @@ constexpr CommandRow kScriptSubcommands[] = {
      .tips = kOnAllNodes,
      .history = kFlushHistory,
      .across = {.forwarding = Forwarding::kFlushesScripts}},
-    ScriptHelpCommand("5.0.0"),
+    HelpSubcommand(Group::kScripting, "5.0.0", kAclScripting),
     ScriptKillCommand<RunningScript::Purpose::kScripts>("2.6.0", "Stops the running script, unless it has written."),
     {.name = "load",
      .arity = 3,
