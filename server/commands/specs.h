@@ -1,4 +1,4 @@
-// Specifications of keys and arguments, and hints, that commands of several families have in common.
+// Specifications of keys and arguments, hints and definitions that commands of several families have in common.
 #pragma once
 
 #include <string_view>
@@ -23,5 +23,17 @@ inline constexpr ArgSpec kKeyAndMembers[] = {{.name = "key", .type = ArgType::kK
 
 inline constexpr std::string_view kNondeterministic[] = {"nondeterministic_output"};
 inline constexpr std::string_view kUnordered[] = {"nondeterministic_output_order"};
+
+// A command that only holds subcommands.
+constexpr CommandRow ContainerCommand(std::string_view name, Group group, std::string_view since,
+                                      std::string_view summary, std::span<const CommandRow> subcommands) {
+  return {.name = name,
+          .arity = -2,
+          .group = group,
+          .since = since,
+          .complexity = "Depends on the subcommand.",
+          .summary = summary,
+          .subcommands = subcommands};
+}
 
 }  // namespace tessera

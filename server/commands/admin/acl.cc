@@ -7,6 +7,7 @@
 #include "server/acl/users.h"
 #include "server/commands/admin/acl.h"
 #include "server/commands/help.h"
+#include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/config/password_hash.h"
 #include "server/execution/context.h"
@@ -315,14 +316,9 @@ constexpr CommandRow kAclSubcommands[] = {
      .summary = "Returns the user of this connection."},
 };
 constexpr CommandRow kAclTable[] = {
-    {.name = "acl",
-     .arity = -2,
-     .group = Group::kServer,
-     .since = "6.0.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands for users and their permissions.",
-     .subcommands = kAclSubcommands,
-     .across = {.forwarding = Forwarding::kEntryNode}},
+    With(
+        {.forwarding = Forwarding::kEntryNode},
+        ContainerCommand("acl", Group::kServer, "6.0.0", "Commands for users and their permissions.", kAclSubcommands)),
 };
 
 }  // namespace

@@ -165,13 +165,8 @@ constexpr CommandRow kCommandLogTable[] = {
      .complexity = "Depends on subcommand.",
      .summary = "Commands for the logs of slow commands, large requests and large replies.",
      .subcommands = kCommandlogSubcommands},
-    {.name = "slowlog",
-     .arity = -2,
-     .group = Group::kServer,
-     .since = "2.2.12",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands for the log of slow commands.",
-     .subcommands = kSlowlogSubcommands},
+    ContainerCommand("slowlog", Group::kServer, "2.2.12", "Commands for the log of slow commands.",
+                     kSlowlogSubcommands),
 };
 
 }  // namespace

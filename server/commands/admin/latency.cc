@@ -6,6 +6,7 @@
 
 #include "server/commands/admin/latency_text.h"
 #include "server/commands/help.h"
+#include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/execution/context.h"
@@ -207,14 +208,8 @@ constexpr CommandRow kLatencySubcommands[] = {
      .across = {.forwarding = Forwarding::kAllNodes, .merging = Merging::kMaximum}},
 };
 constexpr CommandRow kLatencyTable[] = {
-    {.name = "latency",
-     .arity = -2,
-     .group = Group::kServer,
-     .since = "2.8.13",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands that diagnose latency.",
-     .subcommands = kLatencySubcommands,
-     .across = {.forwarding = Forwarding::kEntryNode}},
+    With({.forwarding = Forwarding::kEntryNode},
+         ContainerCommand("latency", Group::kServer, "2.8.13", "Commands that diagnose latency.", kLatencySubcommands)),
 };
 
 }  // namespace

@@ -341,14 +341,9 @@ constexpr CommandRow kSubcommands[] = {
 };
 
 constexpr CommandRow kClusterTable[] = {
-    {.name = "cluster",
-     .arity = -2,
-     .group = Group::kCluster,
-     .since = "3.0.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands for the cluster this node is part of.",
-     .subcommands = kSubcommands,
-     .across = {.forwarding = Forwarding::kClusterOnly}},
+    With({.forwarding = Forwarding::kClusterOnly},
+         ContainerCommand("cluster", Group::kCluster, "3.0.0", "Commands for the cluster this node is part of.",
+                          kSubcommands)),
     {.name = "asking",
      .arity = 1,
      .flags = kFast,

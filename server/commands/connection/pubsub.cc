@@ -8,6 +8,7 @@
 #include "server/clients/monitors.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/commands/help.h"
+#include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/execution/context.h"
 #include "server/execution/execution_unit.h"
@@ -339,14 +340,9 @@ constexpr CommandRow kPubsubTable[] = {
      .summary = "Unsubscribes from the given shard channels, or from all.",
      .args = kOptionalShardChannelArgs,
      .across = {.forwarding = Forwarding::kEntryNode}},
-    {.name = "pubsub",
-     .arity = -2,
-     .group = Group::kPubsub,
-     .since = "2.8.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands that inspect channels and their subscribers.",
-     .subcommands = kPubsubSubcommands,
-     .across = {.forwarding = Forwarding::kAnyNode}},
+    With({.forwarding = Forwarding::kAnyNode},
+         ContainerCommand("pubsub", Group::kPubsub, "2.8.0", "Commands that inspect channels and their subscribers.",
+                          kPubsubSubcommands)),
 };
 
 }  // namespace

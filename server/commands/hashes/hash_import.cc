@@ -9,6 +9,7 @@
 #include "server/clients/clients.h"
 #include "server/commands/edit.h"
 #include "server/commands/help.h"
+#include "server/commands/specs.h"
 #include "server/commands/table.h"
 #include "server/execution/execution_unit.h"
 #include "server/store/hash_object.h"
@@ -151,14 +152,9 @@ constexpr CommandRow kSubcommands[] = {
 };
 
 constexpr CommandRow kHashImportTable[] = {
-    {.name = "himport",
-     .arity = -2,
-     .group = Group::kHash,
-     .since = "8.10.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands that create many hashes with the same field names.",
-     .subcommands = kSubcommands,
-     .across = {.forwarding = Forwarding::kSession, .needs = Needs::kFieldsets}},
+    With({.forwarding = Forwarding::kSession, .needs = Needs::kFieldsets},
+         ContainerCommand("himport", Group::kHash, "8.10.0",
+                          "Commands that create many hashes with the same field names.", kSubcommands)),
 };
 
 }  // namespace

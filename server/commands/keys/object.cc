@@ -389,21 +389,9 @@ constexpr CommandRow kMemoryRows[] = {
 };
 
 constexpr CommandRow kObjectTable[] = {
-    {.name = "object",
-     .arity = -2,
-     .group = Group::kGeneric,
-     .since = "2.2.3",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands that inspect how a value is stored.",
-     .subcommands = kObjectRows},
-    {.name = "memory",
-     .arity = -2,
-     .group = Group::kServer,
-     .since = "4.0.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands that report memory usage.",
-     .subcommands = kMemoryRows,
-     .across = {.forwarding = Forwarding::kEntryNode}},
+    ContainerCommand("object", Group::kGeneric, "2.2.3", "Commands that inspect how a value is stored.", kObjectRows),
+    With({.forwarding = Forwarding::kEntryNode},
+         ContainerCommand("memory", Group::kServer, "4.0.0", "Commands that report memory usage.", kMemoryRows)),
 };
 
 }  // namespace

@@ -311,13 +311,7 @@ constexpr CommandRow kSubcommands[] = {
 constexpr ArgSpec kFunctionArgs[] = {{.name = "function"}, kScriptArgs[0], kScriptArgs[1], kScriptArgs[2]};
 
 constexpr CommandRow kFunctionsTable[] = {
-    {.name = "function",
-     .arity = -2,
-     .group = Group::kScripting,
-     .since = "7.0.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands for function libraries.",
-     .subcommands = kSubcommands},
+    ContainerCommand("function", Group::kScripting, "7.0.0", "Commands for function libraries.", kSubcommands),
     With({.forwarding = Forwarding::kFunction},
          ScriptCommand("fcall", "7.0.0", Call, FlagsOfCall, ScriptAccess::kAny, kFunctionArgs, "Calls a function.")),
     With({.forwarding = Forwarding::kFunction},

@@ -3,6 +3,7 @@
 
 #include "server/commands/help.h"
 #include "server/commands/scripting/script_specs.h"
+#include "server/commands/specs.h"
 #include "server/execution/context.h"
 #include "server/scripting/debug_session.h"
 #include "server/scripting/scripts.h"
@@ -160,13 +161,8 @@ constexpr CommandRow kScriptingTable[] = {
     With({.forwarding = Forwarding::kScriptDigest},
          ScriptCommand("evalsha_ro", "7.0.0", EvalShaReadOnly, FlagsOfDigest, ScriptAccess::kReadOnly, kEvalShaArgs,
                        "Runs a cached read-only Lua script by its digest.")),
-    {.name = "script",
-     .arity = -2,
-     .group = Group::kScripting,
-     .since = "2.6.0",
-     .complexity = "Depends on the subcommand.",
-     .summary = "Commands for the cache of Lua scripts.",
-     .subcommands = kScriptSubcommands},
+    ContainerCommand("script", Group::kScripting, "2.6.0", "Commands for the cache of Lua scripts.",
+                     kScriptSubcommands),
 };
 
 }  // namespace
