@@ -36,4 +36,22 @@ constexpr CommandRow ContainerCommand(std::string_view name, Group group, std::s
           .subcommands = subcommands};
 }
 
+// A subcommand for administrators. It also runs while the node is loading or stale, but never in a script.
+constexpr CommandRow AdminSubcommand(std::string_view name, int arity, CommandHandler handler, std::string_view since,
+                                     std::string_view complexity, std::string_view summary,
+                                     std::span<const ArgSpec> args = {}, std::span<const std::string_view> tips = {},
+                                     std::span<const HistoryEntry> history = {}) {
+  return {.name = name,
+          .arity = arity,
+          .flags = kAdmin | kNoScript | kLoading | kStale,
+          .handler = handler,
+          .group = Group::kServer,
+          .since = since,
+          .complexity = complexity,
+          .summary = summary,
+          .args = args,
+          .tips = tips,
+          .history = history};
+}
+
 }  // namespace tessera
