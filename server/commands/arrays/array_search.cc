@@ -296,28 +296,11 @@ constexpr ArgSpec kOpArgs[] = {kArrayRange[0],
                                {.name = "operation", .type = ArgType::kOneOf, .children = kOperationArgs}};
 
 constexpr CommandRow kArraySearchTable[] = {
-    {.name = "argrep",
-     .arity = -6,
-     .flags = kReadOnly,
-     .acl = kAclArray,
-     .handler = ArGrep,
-     .keys = kReadsKey,
-     .group = Group::kArray,
-     .since = "8.8.0",
-     .complexity = "O(N*C) for N values in the range, where C is the cost of matching one.",
-     .summary = "Finds the values of an array that match strings, patterns or regular expressions.",
-     .args = kGrepArgs},
-    {.name = "arop",
-     .arity = -5,
-     .flags = kReadOnly,
-     .acl = kAclArray,
-     .handler = ArOp,
-     .keys = kReadsKey,
-     .group = Group::kArray,
-     .since = "8.8.0",
-     .complexity = "O(N) for N values in the range.",
-     .summary = "Aggregates a range of an array, for example as a sum, a count or a minimum.",
-     .args = kOpArgs},
+    ArrayCommand("argrep", -6, kReadOnly, ArGrep, kReadsKey, kGrepArgs,
+                 "O(N*C) for N values in the range, where C is the cost of matching one.",
+                 "Finds the values of an array that match strings, patterns or regular expressions."),
+    ArrayCommand("arop", -5, kReadOnly, ArOp, kReadsKey, kOpArgs, "O(N) for N values in the range.",
+                 "Aggregates a range of an array, for example as a sum, a count or a minimum."),
 };
 
 }  // namespace

@@ -1,8 +1,9 @@
-// What the commands on arrays share: indexes as clients write and read them.
+// What the commands on arrays share: indexes as clients write and read them, and the form of a definition.
 #pragma once
 
 #include <cstdint>
 #include <limits>
+#include <span>
 #include <string_view>
 
 #include "server/commands/edit.h"
@@ -29,5 +30,21 @@ bool ReadLimit(CommandContext& ctx, std::string_view text, uint64_t& limit);
 inline constexpr ArgSpec kArrayRange[] = {{.name = "key", .type = ArgType::kKey, .key_spec = 0},
                                           {.name = "start", .type = ArgType::kInteger},
                                           {.name = "end", .type = ArgType::kInteger}};
+
+constexpr CommandRow ArrayCommand(std::string_view name, int arity, uint64_t flags, CommandHandler handler,
+                                  std::span<const KeySpec> keys, std::span<const ArgSpec> args,
+                                  std::string_view complexity, std::string_view summary) {
+  return {.name = name,
+          .arity = arity,
+          .flags = flags,
+          .acl = kAclArray,
+          .handler = handler,
+          .keys = keys,
+          .group = Group::kArray,
+          .since = "8.8.0",
+          .complexity = complexity,
+          .summary = summary,
+          .args = args};
+}
 
 }  // namespace tessera
