@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "protocol/split_args.h"
+#include "server/scripting/lua/libraries.h"
 
 namespace tessera::scripting::TESSERA_LUA_ENGINE {
 namespace {
@@ -16,12 +17,6 @@ constexpr int kDepthMax = 10;
 constexpr size_t kTextMax = size_t{16} << 20;
 constexpr int kStackPerLevel = 4;
 constexpr std::string_view kTooDeep = "<max recursion level reached! Nested table?>";
-
-std::string_view StringAt(lua_State* lua, int index) {
-  size_t length = 0;
-  const char* const text = lua_tolstring(lua, index, &length);
-  return {text, length};
-}
 
 int Absolute(lua_State* lua, int index) { return index < 0 ? lua_gettop(lua) + index + 1 : index; }
 
@@ -47,7 +42,7 @@ std::string NestedText(lua_State* lua, int index, int depth) {
     case LUA_TNUMBER:
       return fmt::format("{:.14g}", lua_tonumber(lua, index));
     case LUA_TSTRING:
-      return protocol::Quoted(StringAt(lua, index));
+      return protocol::Quoted(TextAt(lua, index));
     case LUA_TTABLE: {
       if (depth == kDepthMax || lua_checkstack(lua, kStackPerLevel) == 0) return std::string(kTooDeep);
       const int table = Absolute(lua, index);
@@ -91,15 +86,15 @@ std::string MembersText(lua_State* lua, int index, int version, int depth, bool 
 }
 
 std::string TableReplyText(lua_State* lua, int table, int version, int depth) {
-  if (PushField(lua, table, "ok")) return protocol::Quoted("+" + std::string(StringAt(lua, -1)));
-  if (PushField(lua, table, "err")) return protocol::Quoted("-" + std::string(StringAt(lua, -1)));
+  if (PushField(lua, table, "ok")) return protocol::Quoted("+" + std::string(TextAt(lua, -1)));
+  if (PushField(lua, table, "err")) return protocol::Quoted("-" + std::string(TextAt(lua, -1)));
   if (PushField(lua, table, "double")) return "(double) " + fmt::format("{}", lua_tonumber(lua, -1));
-  if (PushField(lua, table, "big_number")) return "(big number) " + std::string(StringAt(lua, -1));
+  if (PushField(lua, table, "big_number")) return "(big number) " + std::string(TextAt(lua, -1));
   if (PushField(lua, table, "map")) return "{" + MembersText(lua, -1, version, depth, true) + "}";
   if (PushField(lua, table, "set")) return "~(" + MembersText(lua, -1, version, depth, false) + ")";
   if (PushField(lua, table, "verbatim_string")) {
     PushField(lua, lua_gettop(lua), "string");
-    return protocol::Quoted(StringAt(lua, -1));
+    return protocol::Quoted(TextAt(lua, -1));
   }
   std::string text = "[";
   for (int i = 1, count = static_cast<int>(lua_objlen(lua, table)); i <= count; ++i) {
@@ -120,7 +115,7 @@ std::string ReplyText(lua_State* lua, int index, int version, int depth) {
       if (version == 2) return "NULL";
       return lua_toboolean(lua, index) != 0 ? "#true" : "#false";
     case LUA_TSTRING:
-      return protocol::Quoted(StringAt(lua, index));
+      return protocol::Quoted(TextAt(lua, index));
     case LUA_TTABLE: {
       if (depth == kDepthMax || lua_checkstack(lua, kFields + kStackPerLevel) == 0) return std::string(kTooDeep);
       const int top = lua_gettop(lua);

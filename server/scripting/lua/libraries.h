@@ -27,6 +27,13 @@ inline void SetFunctions(lua_State* lua, std::span<const luaL_Reg> functions) {
   }
 }
 
+// As lua_tolstring.
+inline std::string_view TextAt(lua_State* lua, int index) {
+  size_t length = 0;
+  const char* const text = lua_tolstring(lua, index, &length);
+  return {text, length};
+}
+
 // As luaL_checklstring. A NUL follows the text.
 inline std::string_view CheckText(lua_State* lua, int index) {
   size_t length = 0;

@@ -97,10 +97,9 @@ void AppendValue(lua_State* lua, int nesting, Pacer& pacer, ScratchBuffer& out) 
   pacer.Step();
   switch (lua_type(lua, -1)) {
     case LUA_TSTRING: {
-      size_t length = 0;
-      const char* const text = lua_tolstring(lua, -1, &length);
-      AppendLength(length, 0xa0, 31, 0xd9, 0xda, out);
-      out.Append({text, length});
+      const std::string_view text = TextAt(lua, -1);
+      AppendLength(text.size(), 0xa0, 31, 0xd9, 0xda, out);
+      out.Append(text);
       return;
     }
     case LUA_TNUMBER:

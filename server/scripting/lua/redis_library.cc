@@ -38,12 +38,6 @@ int Fail(lua_State* lua, std::string_view text) {
   return lua_error(lua);
 }
 
-std::string_view TextAt(lua_State* lua, int index) {
-  size_t length = 0;
-  const char* const text = lua_tolstring(lua, index, &length);
-  return {text, length};
-}
-
 // The arguments as a command: false if one is neither a string nor a number. Numbers become the text that a client
 // would send.
 bool ReadCommand(lua_State* lua, std::vector<std::string_view>& argv) {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "server/base/clock.h"
+#include "server/scripting/lua/libraries.h"
 
 namespace tessera::scripting::TESSERA_LUA_ENGINE {
 
@@ -164,12 +165,6 @@ bool GetField(lua_State* lua, std::string_view name, int type) {
   return false;
 }
 
-std::string_view TextOnTop(lua_State* lua) {
-  size_t length = 0;
-  const char* const text = lua_tolstring(lua, -1, &length);
-  return {text, length};
-}
-
 std::string_view UpToNul(std::string_view text) { return text.substr(0, text.find('\0')); }
 
 std::string WithoutLineEnds(std::string_view text) {
@@ -196,7 +191,7 @@ class ValueWriter {
   bool Charge(size_t bytes) { return (bytes_left_ -= static_cast<int64_t>(bytes)) >= 0; }
   // Returns the string on top of the stack, or an empty one if it does not fit.
   std::string_view ChargedText() {
-    const std::string_view text = TextOnTop(lua_);
+    const std::string_view text = TextAt(lua_, -1);
     return Charge(text.size()) ? text : "";
   }
 
