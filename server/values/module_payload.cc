@@ -25,8 +25,6 @@ void ModulePayload::AddNumber(Kind kind, uint64_t bits) {
   numbers_.push_back(bits);
 }
 
-void ModulePayload::AddFloat(float value) { AddNumber(Kind::kFloat, std::bit_cast<uint32_t>(value)); }
-
 void ModulePayload::AddDouble(double value) { AddNumber(Kind::kDouble, std::bit_cast<uint64_t>(value)); }
 
 void ModulePayload::AddString(std::string value) {
@@ -51,8 +49,6 @@ bool ModulePayload::TakeKind(Kind kind) {
 }
 
 uint64_t ModulePayload::TakeNumber(Kind kind) { return TakeKind(kind) ? TakeFront(numbers_) : 0; }
-
-float ModulePayload::TakeFloat() { return std::bit_cast<float>(static_cast<uint32_t>(TakeNumber(Kind::kFloat))); }
 
 double ModulePayload::TakeDouble() { return std::bit_cast<double>(TakeNumber(Kind::kDouble)); }
 

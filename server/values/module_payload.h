@@ -19,7 +19,6 @@ class ModulePayload {
  public:
   // Redis writes signed numbers as unsigned ones with the same bits.
   void AddUnsigned(uint64_t value) { AddNumber(Kind::kInteger, value); }
-  void AddFloat(float value);
   void AddDouble(double value);
   void AddString(std::string value);
   void AddBytes(const store::PagedBytes& value);  // a string item, in O(1)
@@ -28,7 +27,6 @@ class ModulePayload {
   void AddStringPiece(std::string piece, uint64_t total);
 
   uint64_t TakeUnsigned() { return TakeNumber(Kind::kInteger); }
-  float TakeFloat();
   double TakeDouble();
   std::string TakeString();
   store::PagedBytes TakeBytes();  // a string item; a long one is not copied
