@@ -67,6 +67,13 @@ class NumberText {
   size_t length_;
 };
 
+// Replies with an array of bulk strings.
+template <typename Strings>
+void ReplyStrings(protocol::ReplyWriter& reply, const Strings& strings) {
+  reply.Array(std::ssize(strings));
+  for (const auto& text : strings) reply.Bulk(text);
+}
+
 void ReplyInvalidExpireTime(CommandContext& ctx);
 
 // Whether setting this expiry means deleting the key. Replicas and the loader keep the key until they are told.

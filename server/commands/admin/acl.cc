@@ -6,6 +6,7 @@
 #include "server/acl/selector.h"
 #include "server/acl/users.h"
 #include "server/commands/admin/acl.h"
+#include "server/commands/data.h"
 #include "server/commands/help.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
@@ -67,8 +68,7 @@ void AclGetuser(CommandContext& ctx) {
   ctx.reply.Set(static_cast<int64_t>(flags.size()));
   for (const std::string_view flag : flags) ctx.reply.Bulk(flag);
   ctx.reply.Bulk("passwords");
-  ctx.reply.Array(static_cast<int64_t>(user->password_hashes().size()));
-  for (const std::string& hash : user->password_hashes()) ctx.reply.Bulk(hash);
+  ReplyStrings(ctx.reply, user->password_hashes());
   ReplyWithRights(ctx.reply, selectors[0]);
   ctx.reply.Bulk("selectors");
   ctx.reply.Array(static_cast<int64_t>(selectors.size() - 1));

@@ -25,8 +25,7 @@ void ReplyEntries(CommandContext& ctx, Kind kind, int64_t count) {
     ctx.reply.Integer(entry.id);
     ctx.reply.Integer(entry.unix_s);
     ctx.reply.Integer(entry.amount);
-    ctx.reply.Array(static_cast<int64_t>(entry.argv.size()));
-    for (const std::string& word : entry.argv) ctx.reply.Bulk(word);
+    ReplyStrings(ctx.reply, entry.argv);
     ctx.reply.Bulk(entry.peer);
     ctx.reply.Bulk(entry.client_name);
     if (ctx.session.is_forwarded()) ctx.reply.Integer(entry.added_unix_us);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "protocol/glob.h"
+#include "server/commands/data.h"
 #include "server/config/option.h"
 #include "server/config/options.h"
 #include "server/execution/context.h"
@@ -51,8 +52,7 @@ void ReplyFlags(protocol::ReplyWriter& reply, const Option& option, bool is_alia
   for (const auto& [flag, name] : kFlagNames)
     if ((option.flags & flag) != 0) flags.push_back(name);
   if (is_alias) flags.emplace_back("alias");
-  reply.Array(static_cast<int64_t>(flags.size()));
-  for (const std::string_view flag : flags) reply.Bulk(flag);
+  ReplyStrings(reply, flags);
 }
 
 // `name` is the option's name or its alias.

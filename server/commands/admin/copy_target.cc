@@ -166,8 +166,7 @@ void Apply(CommandContext& ctx) {
   }
   ctx.reply.Array(2);
   ctx.reply.Bulk(EncodeSlots(ready & ~failed));
-  ctx.reply.Array(std::ssize(errors));
-  for (const std::string& error : errors) ctx.reply.Bulk(error);
+  ReplyStrings(ctx.reply, errors);
 }
 
 // COPY-READ positions change  ->  the reply of a read command, which also sees expired keys
@@ -207,8 +206,7 @@ void ScanKeys(CommandContext& ctx) {
   ctx.reply.Bulk(EncodeSlots(ready));
   ctx.reply.Integer(static_cast<int64_t>(slot));
   ctx.reply.Bulk(std::to_string(*cursor));
-  ctx.reply.Array(std::ssize(keys));
-  for (const std::string& key : keys) ctx.reply.Bulk(key);
+  ReplyStrings(ctx.reply, keys);
 }
 
 // COPY-STATE  ->  [mode, positions, owned slots, databases, evicted keys, the size limit of changes]

@@ -78,8 +78,7 @@ void Plan(CommandContext& ctx, ClusterShell& shell) {
 void SyncPlan(CommandContext& ctx, ClusterShell& shell) {
   if (ctx.argv.size() == 3 && EqualsIgnoreCase(ctx.argv[2], "FUNCTIONS")) {
     const auto& libraries = ctx.keyspace.functions().items();
-    ctx.reply.Array(static_cast<int64_t>(libraries.size()));
-    for (const std::string& code : libraries) ctx.reply.Bulk(code);
+    ReplyStrings(ctx.reply, libraries);
     return;
   }
   const bool step = ctx.argv.size() == 4 && EqualsIgnoreCase(ctx.argv[2], "STEP");

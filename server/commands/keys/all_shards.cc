@@ -8,6 +8,7 @@
 #include "protocol/glob.h"
 #include "server/cluster/shards/part.h"
 #include "server/cluster/shards/query.h"
+#include "server/commands/data.h"
 #include "server/commands/pattern_slot.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
@@ -68,11 +69,6 @@ class KeysMerge final : public shards::Merge {
   std::set<std::string> moving_;
 };
 
-void ReplyWithNames(protocol::ReplyWriter& reply, const std::vector<std::string>& names) {
-  reply.Array(std::ssize(names));
-  for (const std::string& name : names) reply.Bulk(name);
-}
-
 // `slot` is -1 for all slots.
 void AskForKeys(CommandContext& ctx, int slot, const ScanOptions& options,
                 std::function<void(protocol::ReplyWriter&, const KeysMerge&)> write) {
@@ -99,7 +95,7 @@ void ReplyToScan(protocol::ReplyWriter& reply, uint64_t cursor, const std::vecto
                  std::optional<int64_t> count_left) {
   reply.Array(count_left ? 3 : 2);
   reply.Bulk(std::to_string(cursor));
-  ReplyWithNames(reply, names);
+  ReplyStrings(reply, names);
   if (count_left) reply.Integer(*count_left);
 }
 
@@ -141,7 +137,7 @@ void Query(CommandContext& ctx) {
   AskForKeys(ctx, SlotOfPattern(pattern).value_or(-1), {.pattern = pattern},
              [command = ctx.row.name](protocol::ReplyWriter& reply, const KeysMerge& keys) {
                if (command == "dbsize") return reply.Integer(keys.count());
-               if (command == "keys") return ReplyWithNames(reply, keys.names());
+               if (command == "keys") return ReplyStrings(reply, keys.names());
                keys.names().empty() ? reply.Null() : reply.Bulk(keys.names()[0]);
              });
 }

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "server/commands/data.h"
 #include "server/commands/lists/lists.h"
 #include "server/commands/table.h"
 #include "server/execution/blocked_keys.h"
@@ -201,8 +202,7 @@ bool MoveMany(CommandContext& ctx, const ManyMove& move) {
   }
   PropagateManyMove(ctx, move, values);
   if (move.to == Side::kHead) std::ranges::reverse(values);  // as they stand in the destination
-  ctx.reply.Array(static_cast<int64_t>(values.size()));
-  for (const std::string& value : values) ctx.reply.Bulk(value);
+  ReplyStrings(ctx.reply, values);
   return true;
 }
 

@@ -10,6 +10,7 @@
 #include "protocol/glob.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/settings/settings_shell.h"
+#include "server/commands/data.h"
 #include "server/commands/help.h"
 #include "server/commands/scripting/script_specs.h"
 #include "server/commands/specs.h"
@@ -197,8 +198,7 @@ void ReplyWithRunning(CommandContext& ctx, const RunningScript::Figures& running
   ctx.reply.Bulk("name");
   ctx.reply.Bulk(running.name);
   ctx.reply.Bulk("command");
-  ctx.reply.Array(static_cast<int64_t>(running.command.size()));
-  for (std::string_view word : running.command) ctx.reply.Bulk(word);
+  ReplyStrings(ctx.reply, running.command);
   ctx.reply.Bulk("duration_ms");
   ctx.reply.Integer(running.duration_ms);
 }

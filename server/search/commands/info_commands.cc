@@ -1,6 +1,7 @@
 // The commands that describe indexes.
 #include <algorithm>
 
+#include "server/commands/data.h"
 #include "server/config/options.h"
 #include "server/search/cluster/fan_out.h"
 #include "server/search/commands/commands.h"
@@ -48,12 +49,6 @@ std::vector<std::string_view> NamesOfSet(std::initializer_list<std::pair<bool, s
   for (const auto& [set, name] : flags)
     if (set) names.push_back(name);
   return names;
-}
-
-template <typename Strings>
-void ReplyStrings(protocol::ReplyWriter& reply, const Strings& strings) {
-  reply.Array(std::ssize(strings));
-  for (const auto& text : strings) reply.Bulk(text);
 }
 
 void ReplyDefinition(protocol::ReplyWriter& reply, const Schema& schema) {

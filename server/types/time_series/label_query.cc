@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "server/commands/data.h"
+
 namespace tessera::time_series {
 namespace {
 
@@ -82,8 +84,7 @@ template <typename Texts>
 void ReplyWithNamedList(Writer& reply, std::string_view name, const Texts& texts) {
   reply.Map(1);
   reply.Bulk(name);
-  reply.Array(static_cast<int64_t>(texts.size()));
-  for (const auto& text : texts) reply.Bulk(text);
+  ReplyStrings(reply, texts);
 }
 
 void ReplyWithChosenLabels(Writer& reply, const LabelQuery& query, const Labels& labels) {

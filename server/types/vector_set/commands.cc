@@ -446,11 +446,6 @@ std::vector<std::string_view> NamesBetween(const Members& members, std::string_v
   return names;
 }
 
-void ReplyWithNames(ReplyWriter& reply, std::span<const std::string_view> names) {
-  reply.Array(std::ssize(names));
-  for (const std::string_view name : names) reply.Bulk(name);
-}
-
 void Range(CommandContext& ctx) {
   if (ctx.argv.size() > 5) return RefuseArguments(ctx, "VRANGE");
   const std::optional<int64_t> limit = ctx.argv.size() == 4 ? -1 : protocol::ParseInt64(ctx.argv[4]);
@@ -467,10 +462,10 @@ void Range(CommandContext& ctx) {
   const uint64_t most = *limit < 0 ? UINT64_MAX : static_cast<uint64_t>(*limit);
   const std::vector<std::string_view> names =
       NamesBetween(members, start, end, std::min<uint64_t>(most, kManyMembers + 1));
-  if (names.size() <= kManyMembers) return ReplyWithNames(ctx.reply, names);
+  if (names.size() <= kManyMembers) return ReplyStrings(ctx.reply, names);
   RunLongRead(ctx, std::make_shared<ByteBudget>(),
               [members, from = std::string(start), to = std::string(end), most](ReplyWriter& reply) {
-                ReplyWithNames(reply, NamesBetween(members, from, to, most));
+                ReplyStrings(reply, NamesBetween(members, from, to, most));
               });
 }
 
