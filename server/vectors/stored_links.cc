@@ -2,7 +2,8 @@
 
 #include <array>
 #include <cassert>
-#include <cstring>
+
+#include "server/base/struct_bytes.h"
 
 namespace tessera::vectors {
 namespace {
@@ -11,15 +12,9 @@ constexpr uint8_t kEntryBit = 0x80;
 constexpr size_t kNodesBetweenPauses = 256;
 
 template <typename T>
-void AppendNumber(std::string& out, T number) {
-  out.append(reinterpret_cast<const char*>(&number), sizeof number);
-}
-
-template <typename T>
 bool TakeNumber(std::string_view& in, T& number) {
   if (in.size() < sizeof number) return false;
-  std::memcpy(&number, in.data(), sizeof number);
-  in.remove_prefix(sizeof number);
+  number = TakeStruct<T>(in);
   return true;
 }
 
@@ -51,13 +46,13 @@ std::string LinkWriter::NextChunk() {
   constexpr size_t kChunkBytes = 16 << 10;
   std::string out;
   for (; next_ < links_.size() && out.size() < kChunkBytes; ++next_) {
-    AppendNumber(out, labels_.FingerprintAt(next_));
-    AppendNumber(out, static_cast<uint8_t>(links_.Level(next_) | (next_ == entry_ ? kEntryBit : 0)));
+    AppendStruct(labels_.FingerprintAt(next_), out);
+    AppendStruct(static_cast<uint8_t>(links_.Level(next_) | (next_ == entry_ ? kEntryBit : 0)), out);
     for (int layer = 0; layer <= links_.Level(next_); ++layer) {
       const auto is_earlier = [this](Slot other) { return other < next_; };
-      AppendNumber(out, static_cast<uint16_t>(std::ranges::count_if(links_.Of(next_, layer), is_earlier)));
+      AppendStruct(static_cast<uint16_t>(std::ranges::count_if(links_.Of(next_, layer), is_earlier)), out);
       for (const Slot other : links_.Of(next_, layer))
-        if (is_earlier(other)) AppendNumber(out, other);
+        if (is_earlier(other)) AppendStruct(other, out);
     }
   }
   return out;
