@@ -12,7 +12,6 @@
 
 #include <fmt/format.h>
 
-#include "protocol/args.h"
 #include "protocol/ascii.h"
 #include "protocol/memory_size.h"
 #include "protocol/split_args.h"

@@ -11,7 +11,6 @@
 #include <list>
 #include <optional>
 
-#include "protocol/ascii.h"
 #include "server/net/event_loop.h"
 #include "server/net/tcp_acceptor.h"
 #include "server/net/tcp_link.h"

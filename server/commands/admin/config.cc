@@ -1,5 +1,4 @@
 // CONFIG: the options themselves, their texts and their rewriting are in server/config/.
-#include "protocol/ascii.h"
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"

@@ -1,7 +1,6 @@
 #include "server/commands/admin/memory_prefixes.h"
 
 #include "protocol/args.h"
-#include "server/execution/server_state.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/metrics/memory_profiler.h"
 

@@ -17,7 +17,6 @@
 #include "server/commands/cluster/cluster.h"
 #include "server/commands/credentials.h"
 #include "server/commands/data.h"
-#include "server/commands/help.h"
 #include "server/execution/execution_unit.h"
 
 namespace tessera::cluster_commands {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "protocol/ascii.h"
-
 namespace tessera::tools {
 namespace {
 

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "server/tools/backup/backup_directory.h"
-#include "server/tools/history/times.h"
 #include "server/tools/remote/remote_backups.h"
 #include "server/tools/remote/remote_logs.h"
 

@@ -12,7 +12,6 @@
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/file_reader.h"
 #include "server/tools/history/timeline.h"
-#include "server/tools/history/times.h"
 #include "server/types/json/parser.h"
 #include "server/types/json/text.h"
 

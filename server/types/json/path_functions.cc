@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "server/types/json/arithmetic.h"
-#include "server/types/json/text.h"
 
 namespace tessera::json {
 

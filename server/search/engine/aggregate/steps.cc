@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "protocol/ascii.h"
-#include "protocol/number.h"
 #include "server/search/engine/counted.h"
 
 namespace tessera::search::aggregate {
