@@ -11,6 +11,7 @@
 #include <list>
 #include <optional>
 
+#include "protocol/args.h"
 #include "server/net/event_loop.h"
 #include "server/net/tcp_acceptor.h"
 #include "server/net/tcp_link.h"
