@@ -43,9 +43,11 @@ struct Options {
   bool tls_cluster = false;         // the bus and the announced main port are the TLS ones
   std::string human_nodename;       // cluster-announce-human-nodename
   std::string zone;                 // availability-zone
+  std::string host;                 // availability-host, or the ID of the kernel
   int preferred_endpoint_type = 0;  // 0 ip, 1 hostname, 2 unknown-endpoint
   bool has_seeds = false;           // AskSeeds is answered
   bool all_vote = false;            // cluster-voters all
+  bool spreads_voters = false;      // cluster-voters auto, with a declared shape (voting/spread.h)
   bool has_shape = false;           // other nodes cannot make it forget a node that answers or owns slots
   bool abstains = false;            // this node asks to be left out of the listed voters
   bool has_databases = false;       // this node can hold keys in more than one database

@@ -129,6 +129,12 @@ struct FailoverOptions {
   bool operator==(const FailoverOptions&) const = default;
 };
 
+// Where a node runs, as digests of the names. 0 is unknown. Only nodes that spread the voters report it.
+struct Placement {
+  uint64_t zone = 0, host = 0;
+  bool operator==(const Placement&) const = default;
+};
+
 // Identifies a state of the shared settings (settings/agent.h). Of two with one origin, the higher is the newer.
 struct SettingsStamp {
   uint64_t origin = 0;   // the ID of the first change, which tells clusters apart; 0 before it

@@ -134,6 +134,7 @@ struct Extensions {
   std::optional<Secret> secret;
   std::optional<VoterReport> voters;
   std::optional<FailoverOptions> failover;
+  std::optional<Placement> placement;
   std::optional<MemberReport> member;
   std::optional<SettingsReport> settings;
 };

@@ -24,6 +24,7 @@
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
 //      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms)
+//      type 0x7421 placement  zone u64, host u64
 #include "cluster/bus/message_extensions.h"
 
 #include <arpa/inet.h>
@@ -53,6 +54,7 @@ enum ExtensionType : uint16_t {
   kSettingsReport = 0x7406,
   kInSyncReport = 0x7410,
   kFailoverOptions = 0x7420,
+  kPlacement = 0x7421,
 };
 
 void WriteTextExtension(FieldWriter& w, ExtensionType type, std::string_view text) {
@@ -123,6 +125,14 @@ void WriteFailoverOptions(FieldWriter& w, const FailoverOptions& options) {
   w.U16(0);
   w.U32(options.priority);
   w.U32(static_cast<uint32_t>(options.manual_timeout_ms));
+}
+
+void WritePlacement(FieldWriter& w, const Placement& placement) {
+  w.U32(kExtensionHeaderSize + 16);
+  w.U16(kPlacement);
+  w.U16(0);
+  w.U64(placement.zone);
+  w.U64(placement.host);
 }
 
 void WriteSettingsReport(FieldWriter& w, const SettingsReport& r) {
@@ -207,6 +217,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
   }
   if (e.voters) WriteVoterReport(w, *e.voters);
   if (e.failover) WriteFailoverOptions(w, *e.failover);
+  if (e.placement) WritePlacement(w, *e.placement);
   if (e.member) WriteMemberReport(w, *e.member);
   if (e.settings) WriteSettingsReport(w, *e.settings);
   if (e.secret) {
@@ -223,7 +234,7 @@ size_t CountExtensions(const Extensions& e) {
          (e.shard_id ? 1 : 0) + !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) +
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
          (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0) + (e.zone ? 1 : 0) +
-         (e.failover ? 1 : 0);
+         (e.failover ? 1 : 0) + (e.placement ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -298,6 +309,9 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       break;
     case kFailoverOptions:
       e.failover = FailoverOptions{payload.U32(), payload.U32()};
+      break;
+    case kPlacement:
+      e.placement = Placement{payload.U64(), payload.U64()};
       break;
     case kMemberReport:
       e.member = MemberReport{payload.U64(), payload.U16(), payload.U16(), static_cast<Keys>(payload.U8())};

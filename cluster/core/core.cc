@@ -169,9 +169,10 @@ void Core::SetOptions(Millis now, Options options, Effects& effects) {
   const bool was_announced = !impl_->options.announced.ip.empty();
   if (was_announced && options.announced.ip.empty()) impl_->me().endpoint.ip.clear();  // to be learned anew
   const bool concerns_others = options.zone != impl_->options.zone || options.failover != impl_->options.failover;
+  const std::optional<Placement> placement = me().placement;
   impl_->options = std::move(options);
   impl_->ApplyOptions();
-  if (concerns_others) impl_->BroadcastPong(Impl::PongTo::kEverybody);
+  if (concerns_others || me().placement != placement) impl_->BroadcastPong(Impl::PongTo::kEverybody);
   impl_->Apply(impl_->group.OnOptionsChanged());
   impl_->state_check_wanted = true;
 }
@@ -317,9 +318,10 @@ std::string Core::InfoText() const {
       figures.known_nodes, figures.size, figures.current_epoch, figures.my_epoch);
   if (voters().listed() || options().all_vote)
     text += fmt::format("cluster_voters:{}\r\ncluster_voters_count:{}\r\ncluster_voters_reachable:{}\r\n",
-                        voters().next       ? "changing"
-                        : voters().listed() ? "all"
-                                            : "primaries",
+                        voters().next          ? "changing"
+                        : !voters().listed()   ? "primaries"
+                        : me().placement       ? "spread"
+                                               : "all",
                         figures.voters, figures.reachable_voters);
   auto append = [&](const std::array<uint64_t, kMessageTypeCount>& counts, const char* what, uint64_t total) {
     for (int i = 0; i < kMessageTypeCount; ++i) {

@@ -129,6 +129,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
       Apply(grantor.AddGrant(*peer, *x.voters));
     }
     if (peer->abilities != 0 && peer->shard_id == me().shard_id) x.failover = options.failover;
+    if (peer->abilities != 0) x.placement = me().placement;
     if (options.in_group()) x.member = me().member;
     if ((peer->abilities & kSharesSettings) != 0) x.settings = me().settings;
   }
@@ -263,6 +264,8 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   if (extensions.member && std::exchange(sender->member, *extensions.member) != *extensions.member) map_changed = true;
   if (extensions.failover) sender->failover = extensions.failover;
   if (extensions.settings) sender->settings = extensions.settings;
+  // A sender that does not trust this node yet leaves out its shard, and most other extensions.
+  if (extensions.shard_id) sender->placement = extensions.placement;
   // What a sender does not say it does not have.
   sender->zone = extensions.zone.value_or("");
   std::string hostname = extensions.hostname.value_or("");

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "cluster/core/core_impl.h"
+#include "cluster/voting/spread.h"
 
 namespace tessera::cluster {
 
@@ -243,6 +244,7 @@ void Core::Impl::ApplyOptions() {
   me().endpoint.client = announced.client;
   me().human_nodename = options.human_nodename;
   me().zone = options.zone;
+  me().placement = options.spreads_voters ? std::optional(PlacementOf(options.zone, options.host)) : std::nullopt;
   const bool no_failover = options.replica_no_failover || options.group.witness;
   me().flags = static_cast<uint16_t>((me().flags & ~kNoFailover) | (no_failover ? kNoFailover : 0));
   if (!(before.endpoint == me().endpoint) || before.flags != me().flags ||

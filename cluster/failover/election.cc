@@ -186,6 +186,8 @@ void Election::GiveUpLostRequest(bool yields) {
     attempt_.at_ms = std::max(attempt_.at_ms, view_.now);
     return;
   }
+  // Voters with a newer list have denied the request, and new voters have ignored it.
+  if (may_ask_again && attempt_.voters_version != view_.voters().version) attempt_.requested = false;
   // Some voters may have missed the request, or could not vote yet. The others repeat their votes.
   const Millis patience_ms = kAskVotersAgainMs << std::min(attempt_.late_votes, kAskAgainDoublingsMax);
   const bool repeats = attempt_.prompt || manual_.primary_restarted();
@@ -279,6 +281,7 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
   attempt_.requested = true;
   attempt_.requested_ms = view_.now;
   attempt_.votes.clear();
+  attempt_.voters_version = view_.voters().version;
   attempt_.needed = view_.quorum().majority();
   attempt_.epoch = view_.current_epoch + 1;
   // Older versions know no queue, and repeat each request at once. Only another epoch breaks the tie with them.

@@ -77,6 +77,7 @@ class Election {
     int needed = 0;  // votes
     int rank = 0;
     Epoch epoch = 0;
+    uint64_t voters_version = 0;
     std::set<NodeId> votes;
     bool queued = false;  // the request has collided, and is to be repeated
     int collisions = 0;

@@ -45,6 +45,7 @@ struct NodeView {
   uint64_t voters_version = 0;
   bool claims_slots = false;                // in its last message, whether or not it owns them in this table
   std::optional<FailoverOptions> failover;  // other servers and older versions do not report them
+  std::optional<Placement> placement;
   MemberReport member;
   std::optional<SettingsReport> settings;
   bool volume_lost = false;  // a new, empty node answers in its place

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/voting/spread.h"
+
 namespace tessera::cluster {
 namespace {
 
@@ -10,8 +12,7 @@ namespace {
 constexpr Millis kProposerDelayMs = 300;
 constexpr Millis kBallotMs = 1000;
 constexpr uint64_t kForcedVersionStep = 1000;
-// With two voters the loss of either would stop both.
-constexpr size_t kClusterVotersMin = 3;
+constexpr Millis kSpreadPeriodMs = 500;
 
 // A slow network or disk needs longer ballots.
 Millis BallotMs(uint64_t round) { return kBallotMs * static_cast<Millis>(std::clamp<uint64_t>(round, 1, 11)); }
@@ -34,9 +35,9 @@ std::optional<VoterChange> Electorate::ChangeTo(VoterList list) const {
   return VoterChange{.voters = {voters.version + 1, voters.list, std::move(list)}};
 }
 
-std::optional<VoterChange> Electorate::WantedInCluster() const {
+std::optional<VoterChange> Electorate::WantedInCluster() {
   const Voters& voters = view_.voters();
-  if (!voters.listed() && !view_.options.all_vote) return std::nullopt;
+  if (voters.listed() ? !Votes(view_.me()) : !view_.options.all_vote && !view_.me().placement) return std::nullopt;
   VoterList list;
   size_t wanting = 0;
   bool all_able = true;
@@ -47,6 +48,7 @@ std::optional<VoterChange> Electorate::WantedInCluster() const {
     all_able &= (abilities & kListsVoters) != 0;
     wanting += (abilities & kWantsAllVoters) != 0 ? 1 : 0;
   }
+  if (wanting == 0 && all_able && view_.me().placement) return WantedSpread(list);
   if (!voters.listed()) {
     // Nodes may disagree on who the primaries are, so no majority of those can decide this.
     if (wanting < view_.nodes.size() || list.size() < kClusterVotersMin || !view_.assigned.all()) return std::nullopt;
@@ -54,13 +56,44 @@ std::optional<VoterChange> Electorate::WantedInCluster() const {
     if (change) change->unanimous = list;
     return change;
   }
-  if (!Votes(view_.me())) return std::nullopt;
   // A new voter may not be in the node table yet.
   for (const NodeId& id : voters.list)
     if (view_.nodes.Find(id) == nullptr && !view_.IsForgotten(id) && view_.now - adopted_ms() < kForgetMs)
       list.push_back(id);
   if (!all_able || wanting == 0 || list.size() < kClusterVotersMin) list.clear();
   return ChangeTo(std::move(list));
+}
+
+std::optional<VoterChange> Electorate::WantedSpread(const VoterList& members) {
+  if (!wanted_ && view_.now < next_spread_ms_) return std::nullopt;
+  next_spread_ms_ = view_.now + kSpreadPeriodMs;
+  const Voters& voters = view_.voters();
+  std::vector<PossibleVoter> possible;
+  size_t primaries = 0;
+  bool any_is_down = false, all_spread = true;
+  for (const NodeView* node : view_.nodes.all()) {
+    primaries += ServesSlots(*node) ? 1 : 0;
+    if (!IsReachable(*node)) {
+      // The list is chosen after the failovers, and from nodes whose state is known.
+      const bool is_down = node->gone || node->is(kPfail | kFail);
+      if (ServesSlots(*node) || (!is_down && !InHandshake(*node))) return std::nullopt;
+      any_is_down |= is_down;
+    } else if (node->placement && (view_.AbilitiesOf(*node) & kAbstains) == 0) {
+      possible.push_back({node->id, *node->placement, ServesSlots(*node), node->in_voter_list});
+    } else if (!node->placement) {
+      all_spread &= voters.listed() && !ServesSlots(*node) && !IsReplica(*node);  // a new node may lack the shape
+    }
+  }
+  const auto may_be_new = [this](const NodeId& id) {
+    return view_.nodes.Find(id) == nullptr && !view_.IsForgotten(id) && view_.now - adopted_ms() < kForgetMs;
+  };
+  if (!view_.assigned.all() || std::ranges::any_of(voters.list, may_be_new)) return std::nullopt;
+  if (!voters.listed() && any_is_down) return std::nullopt;
+  VoterList list = all_spread ? SpreadVoters(std::move(possible), primaries, any_is_down) : VoterList();
+  if (list.empty() && all_spread && any_is_down) return std::nullopt;
+  std::optional<VoterChange> change = ChangeTo(std::move(list));
+  if (change && !voters.listed()) change->unanimous = members;  // as in WantedInCluster
+  return change;
 }
 
 uint64_t Electorate::ForcedVersion() const {
@@ -98,6 +131,13 @@ Decisions Electorate::PingAll() const {
   return out;
 }
 
+Decisions Electorate::PingVoters() const {
+  Decisions out;
+  for (const NodeView* node : view_.nodes.all())
+    if (Votes(*node)) out.Add(decide::Ping{node});
+  return out;
+}
+
 Decisions Electorate::StartAgreement() {
   if (next_ballot_ms_ == 0) next_ballot_ms_ = view_.now + Rank() * kProposerDelayMs;
   if (view_.now < next_ballot_ms_) return {};
@@ -118,8 +158,12 @@ Decisions Electorate::OnTick(std::optional<VoterChange> wanted) {
     agreement_.Withdraw();
     next_ballot_ms_ = 0;
   }
-  if (agreement_.proposing() || (view_.voters().next && (ServesSlots(view_.me()) || Rank() == 0)))
+  // During a change, the first voter spreads the list, and each primary gets its lease from both lists.
+  if (agreement_.proposing() || (view_.voters().next && Votes(view_.me()) && Rank() == 0)) {
     out.Append(PingAll());
+  } else if (view_.voters().next && ServesSlots(view_.me())) {
+    out.Append(PingVoters());
+  }
   return out;
 }
 
@@ -192,7 +236,9 @@ Decisions Electorate::EndChangeIfSettled(bool recorded) const {
   };
   if (!view_.quorum().CountOld(settled).reached()) return {};
   const Voters next = {.version = voters.version + 1, .list = *voters.next, .names = voters.names};
-  return {decide::AdoptVoters{next}, decide::PongToAll{}};
+  Decisions out = {decide::AdoptVoters{next}};
+  if (Votes(view_.me())) out.Add(decide::PongToAll{});
+  return out;
 }
 
 // ---- the bus and nodes.conf ----

@@ -42,7 +42,7 @@ class Electorate {
   Millis adopted_ms() const { return adopted_ms_ != 0 ? adopted_ms_ : view_.now; }
 
   // The list that `cluster-voters` asks for, if it is not the present one.
-  std::optional<VoterChange> WantedInCluster() const;
+  std::optional<VoterChange> WantedInCluster();
   // A change to `list` by majority. Nothing if it is the present list, or if no majority of it is reachable.
   std::optional<VoterChange> ChangeTo(VoterList list) const;
   // For a list that no majority of the old voters decides. It jumps by a random amount, so that of two such lists one
@@ -76,11 +76,14 @@ class Electorate {
     bool confirmed = false, settled = false;
   };
 
+  // For `cluster-voters auto`. `members` are the nodes that would vote with `cluster-voters all`.
+  std::optional<VoterChange> WantedSpread(const VoterList& members);
   Decisions StartAgreement();
   Progress OwnProgress(bool recorded) const;
   Progress ProgressOf(const NodeView& node) const;
   int Rank() const;
   Decisions PingAll() const;
+  Decisions PingVoters() const;
 
   const ClusterView& view_;
   const Lease& lease_;
@@ -89,7 +92,8 @@ class Electorate {
   Millis adopted_ms_ = 0;  // 0 before the first tick
   Agreement agreement_;
   std::optional<VoterChange> wanted_;
-  Millis next_ballot_ms_ = 0;            // 0: no change is wanted
+  Millis next_ballot_ms_ = 0;  // 0: no change is wanted
+  Millis next_spread_ms_ = 0;
   std::map<NodeId, Progress> progress_;  // of the current change
 };
 

@@ -46,7 +46,7 @@ constexpr bool EvictsOnlyVolatile(MaxmemoryPolicy policy) {
 }
 // Who may use a guarded feature.
 enum class Allowed : uint8_t { kNo, kYes, kLocal };
-enum class ClusterVoters : uint8_t { kPrimaries, kAll };
+enum class ClusterVoters : uint8_t { kAuto, kPrimaries, kAll };
 enum class NoFailover : uint8_t { kNo, kYes, kIfEmpty };
 enum class PipelineOrder : uint8_t { kKeys, kHandOffs, kAll };
 enum class EndpointType : uint8_t { kIp, kHostname, kUnknown };

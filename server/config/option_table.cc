@@ -62,7 +62,7 @@ constexpr Choice kEndpointChoices[] = {{"ip", V(EndpointType::kIp)},
 constexpr Choice kPipelineOrderChoices[] = {
     {"keys", V(PipelineOrder::kKeys)}, {"hand-offs", V(PipelineOrder::kHandOffs)}, {"all", V(PipelineOrder::kAll)}};
 constexpr Choice kNoFailoverChoices[] = {{"if-empty", V(NoFailover::kIfEmpty)}};
-constexpr Choice kVoterChoices[] = {{"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
+constexpr Choice kVoterChoices[] = {{"auto", V(ClusterVoters::kAuto)}, {"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
 constexpr Choice kPropagationErrorChoices[] = {{"ignore", V(PropagationErrors::kIgnore)},
                                                {"panic", V(PropagationErrors::kPanic)},
                                                {"panic-on-replicas", V(PropagationErrors::kPanicOnReplicas)}};
@@ -702,9 +702,10 @@ constexpr Option kOptions[] = {
                    "used together."),
     Enum<&Config::cluster_preferred_endpoint_type>("cluster-preferred-endpoint-type", "ip", kEndpointChoices)
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
-    Enum<&Config::cluster_voters>("cluster-voters", "primaries", kVoterChoices)
+    Enum<&Config::cluster_voters>("cluster-voters", "auto", kVoterChoices)
         .With(kUniform)
-        .Described("Nodes that vote in elections. 'all' takes effect once every node has it, and needs at least three "
+        .Described("Nodes that vote in elections. 'auto' is the primaries, or with a declared shape nodes that are spread "
+                   "over the zones and hosts. 'all' takes effect once every node has it, and needs at least three "
                    "nodes, all of them Tessera."),
 
     Heading("One address for the whole cluster",

@@ -26,8 +26,11 @@ class HostLossRun {
     LifeResult result = is_synchronous ? SyncRun(config_, [this](World& w) { LoseHosts(w); }).Run() : RunAlone();
     result.shape = fmt::format("{}+{} nodes{}{}{}, timeout {}, {} saves of {} ms, links of {} ms", config_.primaries,
                                config_.replicas, config_.options.in_group() ? ", group" : "",
-                               config_.options.all_vote ? ", all vote" : "", is_synchronous ? ", synchronous" : "",
-                               timeout(), is_steady_ ? "steady" : "random", delays_.save_ms, delays_.link_ms);
+                               config_.options.all_vote ? ", all vote"
+                               : config_.zones != 0     ? ", zones"
+                                                        : "",
+                               is_synchronous ? ", synchronous" : "", timeout(), is_steady_ ? "steady" : "random",
+                               delays_.save_ms, delays_.link_ms);
     return result;
   }
 
@@ -39,6 +42,11 @@ class HostLossRun {
       config.options.group.name = "g";
       config.primaries = 1;
       config.replicas = random_.Chance(0.5) ? 2 : 4;
+    } else if (shape >= 8) {
+      config.zones = 3;
+      config.options.spreads_voters = true;
+      config.primaries = static_cast<int>(random_.Between(1, 8));
+      config.replicas = config.primaries * (config.primaries == 1 || random_.Chance(0.3) ? 2 : 1);
     } else {
       config.options.all_vote = shape <= 2;
       config.primaries = static_cast<int>(config.options.all_vote ? random_.Between(3, 4)
@@ -93,6 +101,12 @@ class HostLossRun {
   // As many primaries as the majority can spare, and some replicas. Each shard keeps a node.
   std::vector<int> DrawHost(const World& world) {
     std::vector<int> host;
+    if (config_.zones != 0) {  // the voters must leave a majority in the other zones
+      const int64_t zone = random_.Below(config_.zones);
+      for (int node = 0; node < world.size(); ++node)
+        if (world.ZoneOf(node) == zone) host.push_back(node);
+      return host;
+    }
     std::multiset<NodeId> lost_copies;
     const auto replicas = static_cast<size_t>(config_.replicas / config_.primaries);
     int spare_votes = (world.core(0).Figures().voters - 1) / 2;

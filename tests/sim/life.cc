@@ -148,12 +148,21 @@ class Life {
 
   // 3 to 6 nodes that all vote.
   void ShapeVoters(WorldConfig& c) {
+    if (kind_ == Shape::kSpreadVoters) return ShapeZones(c);
     const int nodes = static_cast<int>(random_.Chance(0.5) ? 3 : random_.Between(4, kind_ == Shape::kGroup ? 5 : 6));
     if (kind_ == Shape::kGroup) c.options.group.name = "g";
     c.options.all_vote = kind_ == Shape::kAllVoters;
     c.primaries = kind_ == Shape::kGroup ? 1 : static_cast<int>(random_.Between(1, nodes / 2));
     c.spares = random_.Chance(0.3) ? 1 : 0;
     c.replicas = nodes - c.primaries - c.spares;
+  }
+
+  // 1 to 5 shards in three zones.
+  void ShapeZones(WorldConfig& c) {
+    c.zones = 3;
+    c.options.spreads_voters = true;
+    c.primaries = static_cast<int>(random_.Between(1, 5));
+    c.replicas = c.primaries * (c.primaries <= 2 ? 2 : 1);
   }
 
   // The operator changes an option on one node after the other.
@@ -533,7 +542,7 @@ class Life {
       agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     }
     // Nodes that restart right after a FORGET keep the unknown voter for a minute: it could be a new one.
-    if (!agreed && kind_ == Shape::kAllVoters && AnyUnknownVoter() &&
+    if (!agreed && (kind_ == Shape::kAllVoters || kind_ == Shape::kSpreadVoters) && AnyUnknownVoter() &&
         world_.RunUntil(60000, [&] { return !AnyUnknownVoter(); }))
       agreed = world_.RunUntil(limit / 5, [&] { return world_.Converged(&why); });
     if (world_.violated()) return;

@@ -19,7 +19,7 @@ struct LifeResult {
   std::map<std::string, uint64_t> counters;
 };
 
-enum class Shape { kCluster, kAllVoters, kGroup };
+enum class Shape { kCluster, kAllVoters, kSpreadVoters, kGroup };
 
 // `troubles`: bits of TroubleNamed, which the run has besides those that its seed draws.
 LifeResult Live(uint64_t seed, bool trace, uint32_t troubles = 0, Shape shape = Shape::kCluster);

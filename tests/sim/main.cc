@@ -1,4 +1,4 @@
-// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|declared|any] [--with FAULT]... [--blips] [--sync]
+// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|zones|declared|any] [--with FAULT]... [--blips] [--sync]
 //     [--sick] [--hosts] [--trace] [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
@@ -24,7 +24,7 @@ namespace {
 // Fewer may well miss a branch.
 constexpr uint64_t kLivesForBranches = 200;
 
-enum class Kind { kCluster, kAllVoters, kGroup, kDeclared, kSync, kBlips, kSick, kHosts, kAny };
+enum class Kind { kCluster, kAllVoters, kZones, kGroup, kDeclared, kSync, kBlips, kSick, kHosts, kAny };
 
 tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles) {
   using tessera::sim::Shape;
@@ -34,6 +34,8 @@ tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t t
   switch (kind == Kind::kAny ? kKinds[seed % std::size(kKinds)] : kind) {
     case Kind::kAllVoters:
       return tessera::sim::Live(seed, trace, troubles, Shape::kAllVoters);
+    case Kind::kZones:
+      return tessera::sim::Live(seed, trace, troubles, Shape::kSpreadVoters);
     case Kind::kGroup:
       return tessera::sim::Live(seed, trace, troubles, Shape::kGroup);
     case Kind::kDeclared:
@@ -59,7 +61,7 @@ int main(int argc, char** argv) {
   uint32_t troubles = 0;
   Kind kind = Kind::kCluster;
   const std::map<std::string_view, Kind> shapes = {
-      {"group", Kind::kGroup}, {"all-voters", Kind::kAllVoters}, {"declared", Kind::kDeclared}, {"any", Kind::kAny}};
+      {"group", Kind::kGroup}, {"all-voters", Kind::kAllVoters}, {"zones", Kind::kZones}, {"declared", Kind::kDeclared}, {"any", Kind::kAny}};
   std::string repeated_options;
   for (int i = 1; i < argc; ++i) {
     auto number = [&] { return i + 1 < argc ? std::strtoull(argv[++i], nullptr, 10) : 0; };
@@ -96,7 +98,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--sync] [--sick] [--hosts] [--shape group|all-voters|declared|any]\n");
+                 "[--require-branches] [--sync] [--sick] [--hosts] [--shape group|all-voters|zones|declared|any]\n");
       return 2;
     }
   }

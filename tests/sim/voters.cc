@@ -2,6 +2,7 @@
 // changes, and when the voters are in order.
 #include <algorithm>
 
+#include "cluster/voting/spread.h"
 #include "fmt/format.h"
 #include "tests/sim/world.h"
 
@@ -49,7 +50,26 @@ std::string World::FailOverGroup(int node) {
   return error;
 }
 
+// The majority must outlive each zone, and as many failed nodes as if the primaries voted.
+std::string World::DisorderOfSpreadVoters() const {
+  std::map<int, size_t> by_zone;
+  size_t voters = 0, primaries = 0;
+  for (int n = 0; n < size(); ++n) {
+    if (core(n).voters().next || core(n).voters() != core(0).voters())
+      return fmt::format("n{} has the voters {}", n, core(n).voters().Text());
+    primaries += ServesSlots(core(n).me()) ? 1 : 0;
+    voters += Votes(core(n).me()) ? 1 : 0;
+    by_zone[ZoneOf(n)] += Votes(core(n).me()) ? 1 : 0;
+  }
+  if (voters < std::max(core(0).voters().list.size(), std::min(primaries, cluster::kSpreadVotersMax)))
+    return fmt::format("only {} nodes vote", voters);
+  for (const auto& [zone, count] : by_zone)
+    if (2 * count >= voters) return fmt::format("zone {} has {} of {} voters", zone, count, voters);
+  return "";
+}
+
 std::string World::DisorderOfVoters() const {
+  if (config_.options.spreads_voters) return DisorderOfSpreadVoters();
   if (!config_.options.in_group() && !config_.options.all_vote) return "";
   cluster::VoterList everybody;
   for (int n = 0; n < size(); ++n) everybody.push_back(core(n).self());

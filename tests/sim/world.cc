@@ -104,6 +104,8 @@ cluster::Options World::OptionsOf(int node) const {
   o.announced.bus_port = kBusPort;
   if (config_.announce_ip) o.announced.ip = servers_[node].ip;
   o.all_vote &= servers_[node].all_vote;
+  o.spreads_voters &= servers_[node].all_vote;
+  if (config_.zones != 0) o.zone = fmt::format("zone-{}", ZoneOf(node));
   o.group.witness = IsWitness(node);
   for (int member = 0; member < size() && o.in_group(); ++member)
     if (member != servers_[node].unlisted) o.group.members.push_back(MemberName(member));

@@ -35,6 +35,7 @@ struct WorldConfig {
   int primaries = 3;
   int replicas = 3;  // in all; spread over the primaries
   int spares = 0;    // nodes that join without slots; in a group, witnesses
+  int zones = 0;     // see ZoneOf
   cluster::Options options;
   double save_failure = 0;  // chance that a single save of nodes.conf fails
   double effect_crash = 0;  // chance, per durable save, that power is lost at one of its steps
@@ -107,7 +108,7 @@ struct Server {
   size_t log_synced = 0;  // how much of the log is on the platter
   std::string secret;     // small, and synced at once
   int unlisted = -1;      // the node that its list of members leaves out
-  bool all_vote = true;   // if the world's options say so too
+  bool all_vote = true;   // or spreads the voters, if the world's options say so too
   // the process
   std::unique_ptr<Core> core;
   std::optional<cluster::HeldEffects> held_effects;  // while there is a core
@@ -277,6 +278,8 @@ class World : private Hosts {
     return static_cast<Millis>(config_.clock_drift * static_cast<double>(span)) + 1;
   }
   bool IsWitness(int node) const { return config_.options.in_group() && node >= size() - config_.spares; }
+  // The primaries are balanced over the zones, and the nodes of a shard are in different ones.
+  int ZoneOf(int node) const { return (node % config_.primaries + node / config_.primaries) % config_.zones; }
   int IndexOf(const NodeId& id) const;  // -1 = no running node has it
   // All nodes up, agreeing about every slot, config epochs unique, replicas following owners. `why` says what lacks.
   bool Converged(std::string* why = nullptr) const;
@@ -319,6 +322,7 @@ class World : private Hosts {
   static std::string MemberName(int node);
   void ResolveMembers(int node);
   std::string DisorderOfVoters() const;
+  std::string DisorderOfSpreadVoters() const;
   void DatasetLoaded(int node, uint32_t life);
   void StartTimers(int node);
   void TickLoop(int node, uint32_t life);

@@ -21,10 +21,13 @@ uint64_t PublicDigest(std::string_view text) {
 
 std::string UniformOptionsWithout(const config::Options& options, std::string_view left_out) {
   std::string text;
-  for (const config::Option& option : options.definitions())
-    if ((option.flags & config::kUniform) != 0 && option.name != left_out)
-      text +=
-          fmt::format("{}{}={}", text.empty() ? "" : ",", option.name, config::OptionText(options.config(), option));
+  for (const config::Option& option : options.definitions()) {
+    if ((option.flags & config::kUniform) == 0 || option.name == left_out) continue;
+    std::string value = config::OptionText(options.config(), option);
+    // That is the default of older versions, from which a node must not differ during an upgrade.
+    if (option.name == "cluster-voters" && value == "auto") value = "primaries";
+    text += fmt::format("{}{}={}", text.empty() ? "" : ",", option.name, value);
+  }
   return text;
 }
 

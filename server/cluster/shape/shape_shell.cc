@@ -128,9 +128,15 @@ void ShapeShell::DatasetLoaded() {
 void ShapeShell::AdjustCoreOptions(cluster::Options& options) const {
   if (!agent_) return;
   options.has_shape = agent_->active();
+  options.spreads_voters = agent_->active() && services_.config.cluster_voters == config::ClusterVoters::kAuto;
+  options.host = Host();
   options.abstains = agent_->Abstains();
   options.ignores_meet = agent_->active() && !Secret().empty();
   options.allow_replica_migration = services_.config.cluster_allow_replica_migration && !agent_->PlacesReplicas();
+}
+
+std::string ShapeShell::Host() const {
+  return services_.config.availability_host.empty() ? boot_id_ : OneLine(services_.config.availability_host);
 }
 
 const std::string& ShapeShell::Secret() const {
@@ -146,7 +152,7 @@ shape::Local ShapeShell::Describe() const {
   shape::Local local;
   local.now = loop_.now().mono_ms();
   local.zone = OneLine(config.availability_zone);
-  local.host = config.availability_host.empty() ? boot_id_ : OneLine(config.availability_host);
+  local.host = Host();
   memory_.Describe(local);
   local.durability = DurabilityIn(config);
   local.sync_eligible = config.sync_eligible;
@@ -232,7 +238,8 @@ void ShapeShell::FollowAgent() {
   cluster::Options wanted = current;
   AdjustCoreOptions(wanted);
   const auto adjusted = [](const cluster::Options& options) {
-    return std::tuple(options.has_shape, options.abstains, options.ignores_meet, options.allow_replica_migration);
+    return std::tuple(options.has_shape, options.spreads_voters, options.host, options.abstains, options.ignores_meet,
+                      options.allow_replica_migration);
   };
   if (adjusted(wanted) != adjusted(current)) {
     services_.cluster->RunDeferred([&](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {

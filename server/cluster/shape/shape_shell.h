@@ -76,6 +76,7 @@ class ShapeShell {
   std::string DescribeMigrations() const;
   void FetchFunctions(const cluster::shape::Address& address);
   void WarnOfMissingSecret();
+  std::string Host() const;
   const std::string& Secret() const;
   std::string Proof(std::string_view kind, std::string_view nonce, std::string_view text) const;
   void SaveIfChanged();
