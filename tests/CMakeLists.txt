@@ -52,7 +52,7 @@ endif()
 # The cluster on virtual time (sim/README.md). Optimised in every build: a run is a few hundred thousand steps.
 add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/key_migration.cc sim/life.cc
             sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_checker.cc sim/sync_faults.cc
-            sim/host_loss.cc sim/sickness.cc sim/sync_run.cc sim/voters.cc sim/world.cc
+            sim/formed_cluster.cc sim/host_loss.cc sim/large_run.cc sim/sickness.cc sim/sync_run.cc sim/voters.cc sim/world.cc
             sim/shape/fleet.cc sim/shape/judge.cc sim/shape/rounds.cc sim/shape/run.cc sim/shape/step_checks.cc)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)
@@ -71,8 +71,10 @@ add_test(NAME sim_all_voters COMMAND sim --shape all-voters --seed 1 --seeds 100
 add_test(NAME sim_zones COMMAND sim --shape zones --seed 1 --seeds 100 --keep-going)
 add_test(NAME sim_shapes COMMAND sim --shape declared --seed 1 --seeds 200 --keep-going)
 add_test(NAME sim_sick_nodes COMMAND sim --sick --seed 1 --seeds 150 --keep-going)
+add_test(NAME sim_large COMMAND sim --nodes 100 --seed 1 --seeds 4 --keep-going)
 add_test(NAME sim_lost_hosts COMMAND sim --hosts --seed 1 --seeds 80 --keep-going)
-set_tests_properties(sim_lives sim_groups sim_all_voters sim_zones sim_shapes sim_sick_nodes sim_lost_hosts PROPERTIES LABELS seeds COST 1000)
+set_tests_properties(sim_lives sim_groups sim_all_voters sim_zones sim_shapes sim_sick_nodes sim_large sim_lost_hosts
+                     PROPERTIES LABELS seeds COST 1000)
 
 # Fuzz targets with the seeded driver (fuzz/fuzz.h). One line each.
 add_custom_target(fuzzers)

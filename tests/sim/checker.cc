@@ -131,12 +131,12 @@ void Checker::CheckOnePrimary(int node) {
   if (voters_forced_ || !HoldsLease(node)) return;
   const Core& core = world_.core(node);
   for (int other = 0; other < world_.size(); ++other)
-    if (other != node && HoldsLease(other) &&
-        (core.options().in_group() || world_.core(other).me().shard_id == core.me().shard_id))
+    if (other != node && (core.options().in_group() || process(other).shard == core.me().shard_id) && HoldsLease(other))
       world_.Violate(fmt::format("n{} and n{} both hold the lease of their shard", node, other));
 }
 
 void Checker::AfterStep(int node) {
+  process(node).shard = world_.core(node).me().shard_id;
   CheckVoters(node);
   CheckOnePrimary(node);
   const Core& core = world_.core(node);

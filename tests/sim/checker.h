@@ -52,6 +52,7 @@ class Checker {
   };
   struct Process {
     std::string id;
+    cluster::NodeId shard;  // after its last step
     bool primary = true;
     cluster::Epoch config_epoch = 0;
     bool forced_role = false;

@@ -98,6 +98,7 @@ void World::StartSave(int node) {
   if (d.running != Disk::Save::kNone) return;
   d.running = std::exchange(d.wanted, Disk::Save::kNone);
   d.in_flight = s.core->StateText();
+  ++s.costs.saves;
   Mix(d.in_flight.size());
   if (is_durable && LosePowerDuringSave(node, d.in_flight)) return;
   if (is_durable && is_healthy && (client_awaits_save_ || (!steady_ && random_.Chance(0.5)))) return EndSave(node);

@@ -31,7 +31,7 @@ size_t History::Acknowledged(Write write) {
 }
 
 // Every replica of `node`, by its own view, by theirs, or as last seen of the dead.
-bool History::AllReplicasIn(int node, uint32_t by) const {
+bool History::AllReplicasIn(int node, const std::set<int>& by) const {
   const Core& core = world_.core(node);
   int replicas = 0;
   for (auto& [id, view] : core.nodes()) {
@@ -39,15 +39,15 @@ bool History::AllReplicasIn(int node, uint32_t by) const {
     int n = world_.IndexOf(id);
     for (int dead = 0; n < 0 && dead < world_.size(); ++dead)
       if (!world_.IsAlive(dead) && before_[static_cast<size_t>(dead)].id == id) n = dead;
-    if (n < 0 || !(by >> n & 1)) return false;
+    if (n < 0 || !by.contains(n)) return false;
     ++replicas;
   }
   for (int n = 0; n < world_.size(); ++n)
-    if (world_.server(n).last_primary == core.self() && !(by >> n & 1)) return false;
+    if (world_.server(n).last_primary == core.self() && !by.contains(n)) return false;
   return replicas > 0;
 }
 
-void History::Confirmed(size_t number, uint32_t by) {
+void History::Confirmed(size_t number, const std::set<int>& by) {
   Write& w = writes_[number];
   if (!AllReplicasIn(w.node, by)) return world_.Count("writes confirmed by some replicas");
   world_.Count("writes confirmed by all replicas");

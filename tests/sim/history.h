@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -37,7 +38,7 @@ class History {
   };
   // Returns the number of the write.
   size_t Acknowledged(Write write);
-  void Confirmed(size_t write, uint32_t by);
+  void Confirmed(size_t write, const std::set<int>& by);
   void Read(int node, cluster::Slot slot);  // served by `node`
 
   void Started(int node);
@@ -89,7 +90,7 @@ class History {
   // It began without votes, by an operator's order, and no other node that runs has heard of it.
   bool IsUntold(const Reign& reign) const;
   bool Holds(int node, const Write& write) const;
-  bool AllReplicasIn(int node, uint32_t by) const;
+  bool AllReplicasIn(int node, const std::set<int>& by) const;
   void Excuse(Write& write, const char* why);
   Write* Open(size_t write);  // confirmed by all and without excuse, else null
 

@@ -1,5 +1,5 @@
 // sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|zones|declared|any] [--with FAULT]... [--blips] [--sync]
-//     [--sick] [--hosts] [--trace] [--keep-going] [--require-branches]
+//     [--sick] [--hosts] [--nodes N] [--trace] [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
 // that each seed draws. The exit status is 1 when a rule was broken, or when a rare branch was never reached.
@@ -14,6 +14,7 @@
 #include "tests/sim/blips.h"
 #include "tests/sim/coverage.h"
 #include "tests/sim/host_loss.h"
+#include "tests/sim/large_run.h"
 #include "tests/sim/life.h"
 #include "tests/sim/shape/run.h"
 #include "tests/sim/sickness.h"
@@ -26,7 +27,8 @@ constexpr uint64_t kLivesForBranches = 200;
 
 enum class Kind { kCluster, kAllVoters, kZones, kGroup, kDeclared, kSync, kBlips, kSick, kHosts, kAny };
 
-tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles) {
+tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles, int nodes) {
+  if (nodes != 0) return tessera::sim::RunLargeCluster(seed, trace, nodes);
   using tessera::sim::Shape;
   // The short kinds come more often.
   constexpr Kind kKinds[] = {Kind::kCluster, Kind::kDeclared, Kind::kSync,    Kind::kAllVoters,
@@ -59,6 +61,7 @@ int main(int argc, char** argv) {
   uint64_t seed = 1, seeds = 1, seconds = 0, failed = 0;
   bool trace = false, keep_going = false, require_branches = false;
   uint32_t troubles = 0;
+  int nodes = 0;
   Kind kind = Kind::kCluster;
   const std::map<std::string_view, Kind> shapes = {
       {"group", Kind::kGroup}, {"all-voters", Kind::kAllVoters}, {"zones", Kind::kZones}, {"declared", Kind::kDeclared}, {"any", Kind::kAny}};
@@ -71,6 +74,9 @@ int main(int argc, char** argv) {
       seeds = number();
     } else if (!std::strcmp(argv[i], "--seconds")) {
       seconds = number();
+    } else if (!std::strcmp(argv[i], "--nodes")) {
+      nodes = static_cast<int>(number());
+      repeated_options += fmt::format(" --nodes {}", nodes);
     } else if (!std::strcmp(argv[i], "--blips")) {
       kind = Kind::kBlips;
       repeated_options += " --blips";
@@ -98,7 +104,7 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--sync] [--sick] [--hosts] [--shape group|all-voters|zones|declared|any]\n");
+                 "[--require-branches] [--sync] [--sick] [--hosts] [--nodes N] [--shape group|all-voters|zones|declared|any]\n");
       return 2;
     }
   }
@@ -109,7 +115,7 @@ int main(int argc, char** argv) {
   auto elapsed = [] { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; };
   for (uint64_t s = seed; s < seed + seeds; ++s) {
     if (seconds > 0 && elapsed() > static_cast<double>(seconds)) break;
-    tessera::sim::LifeResult r = RunOne(kind, s, trace, troubles);
+    tessera::sim::LifeResult r = RunOne(kind, s, trace, troubles, nodes);
     ++done;
     lived += r.lived_ms;
     heal_max = std::max(heal_max, r.heal_ms);

@@ -168,8 +168,10 @@ void Network::Frames(const ConnectionPtr& c, int side) {
     std::optional<uint32_t> length = cluster::FramedLength(received);
     if (!length) return hosts_.OnBrokenStream(c->node[side], c->link[side]);
     if (*length == 0 || received.size() < *length) return;
-    std::string message = received.substr(0, *length);
-    received.erase(0, *length);
+    // An idle link keeps no buffer. A thousand nodes have a million links.
+    std::string message = received.substr(*length);
+    message.swap(received);
+    message.resize(*length);
     hosts_.OnMessage(c->node[side], c->link[side], message, c->ip[1 - side], c->ip[side]);
     if (!hosts_.Alive(c->node[side]) || hosts_.Life(c->node[side]) != life) return;
   }
@@ -208,7 +210,7 @@ bool Network::CutOne(int node) {
   if (mine.empty()) return false;
   ConnectionPtr c = mine[random_.Below(static_cast<int64_t>(mine.size()))].first;
   for (int side : {0, 1}) {
-    std::deque<Segment>& queue = c->from[side].queue;
+    std::list<Segment>& queue = c->from[side].queue;
     if (queue.size() > 1) queue.resize(1);
     if (!queue.empty() && queue.front().bytes.size() > 1) queue.front().bytes.resize(queue.front().bytes.size() / 2);
     c->from[side].last_at = 0;

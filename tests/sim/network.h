@@ -6,7 +6,7 @@
 // loses power says nothing, and answers with a reset once it is back.
 #pragma once
 
-#include <deque>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -73,7 +73,7 @@ class Network {
     std::string bytes;
   };
   struct Stream {
-    std::deque<Segment> queue;
+    std::list<Segment> queue;
     Millis last_at = 0;
     std::string received;  // bytes at the receiver, not yet a whole message
   };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "fmt/format.h"
+#include "tests/sim/formed_cluster.h"
 #include "tests/sim/world.h"
 
 namespace tessera::sim {
@@ -46,6 +47,23 @@ void World::CreateCluster() {
   if (!RunUntil(30000 + 10 * config_.options.node_timeout_ms, [&] { return Converged(&why); }))
     return Violate("the cluster does not form: " + why);
   Count("formation ms", static_cast<uint64_t>(now()));
+  if (config_.write_every_ms > 0) ClientLoop();
+}
+
+void World::StartFormedCluster() {
+  constexpr Millis kBetweenStartsMs = 2;
+  std::vector<std::string> ips;
+  for (const Server& server : servers_) ips.push_back(server.ip);
+  const FormedCluster files(ips, config_.primaries, config_.seed);
+  for (int n = 0; n < size(); ++n) {
+    servers_[n].disk.durable = files.NodesConf(n);
+    servers_[n].secret = files.secret();
+    Restart(n);
+    Run(kBetweenStartsMs);
+  }
+  std::string why;
+  if (!RunUntil(2 * config_.options.node_timeout_ms, [&] { return Converged(&why); }))
+    return Violate("the cluster does not start: " + why);
   if (config_.write_every_ms > 0) ClientLoop();
 }
 

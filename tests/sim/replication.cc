@@ -223,8 +223,8 @@ void World::Acknowledge(int replica, int primary) {
     if (s.life != life || !Serves(primary) || s.following) return;
     std::erase_if(s.waits, [&](Server::Wait& w) {
       if (w.end > end) return false;
-      w.by |= 1u << replica;
-      if (__builtin_popcount(w.by) < w.wanted) return false;
+      w.by.insert(replica);
+      if (std::ssize(w.by) < w.wanted) return false;
       history_.Confirmed(w.write, w.by);
       return true;
     });
@@ -302,7 +302,7 @@ void World::ClientWrite() {
   for (auto& [id, view] : s.core->nodes()) replicas += view.primary == s.core->self();
   if (replicas == 0) return;
   const int wanted = random_.Chance(0.7) ? replicas : static_cast<int>(random_.Between(1, replicas));
-  s.waits.push_back({number, s.offset(), wanted, 0, now() + random_.Between(100, 5000)});
+  s.waits.push_back({number, s.offset(), wanted, {}, now() + random_.Between(100, 5000)});
 }
 
 void World::ClientRead() {

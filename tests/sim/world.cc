@@ -1,7 +1,6 @@
 #include "tests/sim/world.h"
 
 #include <algorithm>
-#include <cassert>
 #include <cmath>
 #include <cstring>
 #include <iterator>
@@ -54,10 +53,9 @@ World::World(WorldConfig config)
       checker_(*this),
       history_(*this) {
   static_assert(kTrackedSlots <= 32);
-  assert(size() <= 32);  // replicas that confirm are bits
   for (int i = 0; i < size(); ++i) {
     Server& s = servers_[i];
-    s.ip = fmt::format("10.0.0.{}", i + 1);
+    s.ip = fmt::format("10.0.{}.{}", i / 250, i % 250 + 1);
     double drift = (static_cast<double>(random_.Below(2001)) - 1000) / 1000 * config_.clock_drift;
     s.clock_rate = 1 + drift;
     s.wall_offset_ms = config_.clock_drift > 0 ? random_.Between(-5000, 5000) : 0;
@@ -174,6 +172,7 @@ void World::Restart(int node, Moving moving) {
     return Violate(fmt::format("n{} cannot load its nodes.conf: {}\n{}", node, error.text(), s.disk.durable));
   if (!s.secret.empty() && !s.core->LoadSecret(s.secret)) return Violate("a secret that was saved cannot be loaded");
   s.secret = s.core->SecretText();
+  nodes_by_id_[s.core->self()] = node;
   Trace(node, "starts as " + s.core->self().str());
   SaveEnded(node, WriteOut(node, s.core->StateText()));
   s.held_effects.emplace(*s.core);
@@ -190,7 +189,7 @@ void World::Restart(int node, Moving moving) {
   else
     scheduler_.After(random_.Below(config_.full_sync_ms + 1),
                      [this, node, life = s.life] { DatasetLoaded(node, life); });
-  network_.Pump(node);
+  if (s.life > 1) network_.Pump(node);
 }
 
 void World::DatasetLoaded(int node, uint32_t life) {
@@ -366,6 +365,7 @@ void World::Deliver(int node, const std::vector<cluster::Event>& events) {
 void World::AfterStep(int node, const Effects& effects) {
   Server& s = servers_[node];
   s.last_primary = core(node).me().primary;
+  if (operator_acts_) nodes_by_id_[core(node).self()] = node;  // CLUSTER RESET HARD
   s.founds = std::ranges::any_of(effects, [](const cluster::Effect& effect) {
     const auto* note = std::get_if<cluster::Note>(&effect);
     return note != nullptr && note->text.starts_with("All members are present");
@@ -383,6 +383,8 @@ void World::SendOne(int node, cluster::Send& send) {
     if (auto* error = std::get_if<cluster::DecodeError>(&decoded))
       Violate(fmt::format("n{} sends what cannot be decoded: {}", node, error->reason));
   }
+  ++servers_[node].costs.messages;
+  servers_[node].costs.bytes += send.bytes.size();
   checker_.OnSend(node, network_.PeerOf(node, send.link), send.bytes);
   network_.Send(node, send.link, std::move(send.bytes));
 }
@@ -460,15 +462,15 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
 
 int World::NodeAt(const std::string& ip, uint16_t bus_port) const {
   if (bus_port != kBusPort) return -1;
-  for (int n = 0; n < size(); ++n)
-    if (servers_[n].ip == ip) return n;
-  return -1;
+  int& node = last_seen_at_[ip];
+  if (servers_[node].ip == ip) return node;
+  const auto found = std::ranges::find(servers_, ip, &Server::ip);
+  return found != servers_.end() ? node = static_cast<int>(found - servers_.begin()) : -1;
 }
 
 int World::IndexOf(const NodeId& id) const {
-  for (int n = 0; n < size(); ++n)
-    if (servers_[n].core && servers_[n].core->self() == id) return n;
-  return -1;
+  const auto found = nodes_by_id_.find(id);
+  return found != nodes_by_id_.end() && IsAlive(found->second) && core(found->second).self() == id ? found->second : -1;
 }
 
 void World::OnAccepted(int node, LinkId link) { Deliver(node, {cluster::LinkAccepted{link}}); }

@@ -97,6 +97,10 @@ struct Disk {
   Millis last_try_ms = 0;
 };
 
+struct Costs {
+  uint64_t messages = 0, bytes = 0, saves = 0;  // sent on the bus; of nodes.conf
+};
+
 // One host and the process on it. Instants are virtual unless it says "own clock".
 struct Server {
   // the host
@@ -109,6 +113,7 @@ struct Server {
   std::string secret;     // small, and synced at once
   int unlisted = -1;      // the node that its list of members leaves out
   bool all_vote = true;   // or spreads the voters, if the world's options say so too
+  Costs costs;
   // the process
   std::unique_ptr<Core> core;
   std::optional<cluster::HeldEffects> held_effects;  // while there is a core
@@ -157,7 +162,7 @@ struct Server {
     size_t write;
     ReplicationOffset end;
     int wanted;
-    uint32_t by = 0;  // replicas, a bit per node
+    std::set<int> by;  // replicas
     Millis until;
   };
   std::vector<Wait> waits;
@@ -177,6 +182,7 @@ class World : private Hosts {
   // violation.
   void CreateCluster();
   void CreateGroup();  // voters.cc
+  void StartFormedCluster();  // see formed_cluster.h
   void Run(Millis duration);
   template <class Condition>
   bool RunUntil(Millis limit, Condition condition) {
@@ -297,6 +303,9 @@ class World : private Hosts {
   void Count(const char* what, uint64_t by = 1) { counters_[what] += by; }
   void CountMost(const char* what, uint64_t value) { counters_[what] = std::max(counters_[what], value); }
   const std::map<std::string, uint64_t>& counters() const { return counters_; }
+  void ResetCosts() {
+    for (Server& server : servers_) server.costs = {};
+  }
   void Trace(int node, const std::string& text);
 
  private:
@@ -387,6 +396,8 @@ class World : private Hosts {
   Network network_;
   Checker checker_;
   History history_;
+  std::map<NodeId, int> nodes_by_id_;  // also of earlier processes
+  mutable std::map<std::string, int> last_seen_at_;  // by IP address
   std::vector<Slot> tracked_slots_;
   std::array<int8_t, cluster::kSlotCount> tracked_index_;
   bool operator_acts_ = false;
