@@ -104,6 +104,7 @@ struct Core::Impl : ClusterView {
   bool own_address_guessed = false;  // see OwnAddress
   Millis wall_ahead_ms = 0;          // see Tick
   Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0;
+  size_t gossip_cursor = 0;  // in the node table: the search for unresponsive nodes goes on from here
   struct Traffic {
     std::array<uint64_t, kMessageTypeCount> messages{};
     BusBytes bytes;
@@ -213,7 +214,8 @@ struct Core::Impl : ClusterView {
   void SendEvenIfSilent(LinkId link, const Message& message);
   void SendEncoded(LinkId link, MessageType type, std::string bytes);
   void Broadcast(const Message& message);
-  // The gossip includes the nodes in `about`, and some random ones.
+  // The nodes in `about`, some random ones, and those that do not respond.
+  std::vector<const NodeView*> ChooseGossip(const NodeView* peer, const std::vector<const NodeView*>& about);
   void SendPing(LinkId link, MessageType type, const std::vector<const NodeView*>& about = {});
   enum class PongTo { kEverybody, kSiblings };
   void BroadcastPong(PongTo whom, const std::vector<const NodeView*>& about = {});

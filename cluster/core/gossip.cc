@@ -1,9 +1,18 @@
 // What this node tells the others in pings, pongs and meets, and what it believes of what they tell of third nodes.
 #include <algorithm>
+#include <climits>
 
 #include "cluster/core/core_impl.h"
 
 namespace tessera::cluster {
+namespace {
+
+// These limits apply between Tessera nodes. A node sends more messages in a larger cluster, so each node is mentioned
+// about as often as in a small one. Without limits, the traffic would grow with the square of the size.
+constexpr int kRandomEntriesMax = 10;
+constexpr size_t kUnresponsiveEntriesMax = 16;
+
+}  // namespace
 
 // ---- sending ----
 
@@ -61,6 +70,39 @@ void Core::Impl::Broadcast(const Message& message) {
   }
 }
 
+std::vector<const NodeView*> Core::Impl::ChooseGossip(const NodeView* peer, const std::vector<const NodeView*>& about) {
+  const bool is_limited = peer != nullptr && peer->abilities != 0;
+  std::vector<const NodeView*> chosen;
+  for (const NodeView* node : about)
+    if (node != &me() && node != peer && !node->is(kHandshake) && (!node->is(kNoAddress) || Suspected(*node)))
+      chosen.push_back(node);
+  const auto is_chosen = [&chosen](const NodeView* node) { return std::ranges::count(chosen, node) != 0; };
+  // A tenth of the cluster: with two exchanges per node and node timeout, a majority's failure reports then meet
+  // within the reports' validity.
+  int fresh = static_cast<int>(nodes.size()) - 2;
+  const int tenth = std::clamp(static_cast<int>(nodes.size()) / 10, 3, is_limited ? kRandomEntriesMax : INT_MAX);
+  const int wanted = std::min(tenth, fresh);
+  for (int attempts = wanted * 3; attempts > 0 && fresh > 0 && std::ssize(chosen) < wanted; --attempts) {
+    NodeView* node = RandomNode();
+    if (node == &me() || node == peer || Suspected(*node) || is_chosen(node)) continue;
+    if (!node->is(kHandshake | kNoAddress) && (node->outbound || node->slot_count != 0)) chosen.push_back(node);
+    --fresh;
+  }
+  // Each suspicion is a vote for FAIL, and a late node may become one.
+  // A failed primary without an address is included too, or a replica that missed the FAIL message would never replace it.
+  const NodeSpan all = std::as_const(nodes).all();
+  size_t left = is_limited ? kUnresponsiveEntriesMax : all.size();
+  for (size_t visited = 0; visited < all.size() && left != 0; ++visited) {
+    const NodeView* node = all[gossip_cursor = (gossip_cursor + 1) % all.size()];
+    const bool late = IsLate(*node) && !node->is(kNoAddress | kFail);
+    const bool vanished = Failed(*node) && (node->volume_lost || (ServesSlots(*node) && node->is(kNoAddress)));
+    if (!(Suspected(*node) || late || vanished) || InHandshake(*node) || is_chosen(node)) continue;
+    chosen.push_back(node);
+    --left;
+  }
+  return chosen;
+}
+
 void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<const NodeView*>& about) {
   auto it = links.find(link_id);
   if (it == links.end() || !it->second.open) return;
@@ -74,39 +116,13 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
   Message m = MakeMessage(type);
   m.header.extensions = true;  // says that extensions are understood here, even when none follows
   GossipBody body;
-  std::set<const NodeView*> told;
-  auto tell = [&](const NodeView& node) {
-    const Endpoint& e = node.endpoint;
+  for (const NodeView* node : ChooseGossip(peer, about)) {
+    const Endpoint& e = node->endpoint;
     body.entries.push_back(
-        GossipEntry{node.id, IsLate(node) ? static_cast<uint32_t>(UnixTime(node.ping_sent_ms) / 1000) : 0,
-                    static_cast<uint32_t>(UnixTime(node.pong_received_ms) / 1000), e.ip,
+        GossipEntry{node->id, IsLate(*node) ? static_cast<uint32_t>(UnixTime(node->ping_sent_ms) / 1000) : 0,
+                    static_cast<uint32_t>(UnixTime(node->pong_received_ms) / 1000), e.ip,
                     options.tls_cluster ? e.tls_port : e.port, options.tls_cluster ? e.port : e.tls_port, e.bus_port,
-                    static_cast<uint16_t>(node.flags & ~kMeet), node.volume_lost});
-  };
-  for (const NodeView* node : about)
-    if (node != &me() && node != peer && !node->is(kHandshake | kNoAddress | kPfail) && told.insert(node).second)
-      tell(*node);
-  // A tenth of the cluster: with two exchanges per node and node timeout, a majority's failure reports then meet
-  // within the reports' validity.
-  int fresh = static_cast<int>(nodes.size()) - 2;
-  const int wanted = std::min(std::max(3, static_cast<int>(nodes.size()) / 10), fresh);
-  for (int attempts = wanted * 3; attempts > 0 && fresh > 0 && static_cast<int>(told.size()) < wanted; --attempts) {
-    NodeView* node = RandomNode();
-    if (node == &me() || node == peer || Suspected(*node)) continue;
-    if (node->is(kHandshake | kNoAddress) || (!node->outbound && node->slot_count == 0)) {
-      --fresh;
-      continue;
-    }
-    if (!told.insert(node).second) continue;
-    tell(*node);
-    --fresh;
-  }
-  // Suspicions always travel: each is a vote for FAIL. So does what may become one.
-  // A failed primary without an address travels too, or a replica that missed the FAIL message would never replace it.
-  for (const NodeView* node : nodes.all()) {
-    const bool late = IsLate(*node) && !node->is(kNoAddress | kFail);
-    const bool vanished = Failed(*node) && (node->volume_lost || (ServesSlots(*node) && node->is(kNoAddress)));
-    if ((Suspected(*node) || late || vanished) && !InHandshake(*node) && !told.contains(node)) tell(*node);
+                    static_cast<uint16_t>(node->flags & ~kMeet), node->volume_lost});
   }
 
   if (peer && !probe && peer->is(kExtensionsSupported)) {
