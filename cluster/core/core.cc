@@ -210,10 +210,13 @@ Millis Core::NextTick() const {
   Millis next = d.last_tick_ms + 100;
   if (IsReplica(d.me()) && d.election.due_ms() > d.last_tick_ms) next = std::min(next, d.election.due_ms());
   // Who has been silent for too long is suspected at that very moment: for so long writes stand still already.
+  // A tick visits every node, so a large cluster takes the suspects of some milliseconds together.
+  constexpr Millis kNodesPerMs = 16;
+  const Millis earliest = d.last_tick_ms + static_cast<Millis>(d.nodes.size()) / kNodesPerMs;
   for (const NodeView* node : d.nodes.all()) {
     if (node->ping_sent_ms == 0 || node->is(kMyself | kHandshake | kPfail | kFail)) continue;
     const Millis moment = std::max(node->ping_sent_ms, node->data_received_ms) + d.options.node_timeout_ms + 1;
-    if (moment > d.last_tick_ms) next = std::min(next, moment);
+    if (moment > d.last_tick_ms) next = std::min(next, std::max(moment, earliest));
   }
   return next;
 }

@@ -104,6 +104,7 @@ struct Core::Impl : ClusterView {
   bool own_address_guessed = false;  // see OwnAddress
   Millis wall_ahead_ms = 0;          // see Tick
   Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0;
+  int majority_at_tick = 0;
   size_t gossip_cursor = 0;  // in the node table: the search for unresponsive nodes goes on from here
   struct Traffic {
     std::array<uint64_t, kMessageTypeCount> messages{};
@@ -279,7 +280,7 @@ struct Core::Impl : ClusterView {
   Millis HandshakeTimeout() const;
   bool HasGrace(const NodeView& node) const;
   void BecomeFailedIfMajorityAgrees(NodeView* node);
-  void TellSuspicion(const NodeView& suspect);
+  void SendSuspicions();
   void DeclareFailed(const NodeView& node);
   void BecomeFailed(NodeView* node);
   void ClearFailureIfAllowed(NodeView* node);

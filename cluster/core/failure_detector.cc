@@ -28,6 +28,7 @@ constexpr int kLate = 16;
 
 void Core::Impl::OnTick() {
   last_tick_ms = now;
+  majority_at_tick = quorum().majority();
   TickLinks();
   TickAddresses();
   if (now >= next_random_ping_ms) {
@@ -42,6 +43,7 @@ void Core::Impl::OnTick() {
     CheckNode(node);
     IntroduceSelf(node);
   }
+  if (Votes(me())) SendSuspicions();
   if (options.in_group()) {
     Apply(group.OnTick());
     Apply(electorate.OnTick(group.WantedVoters()));
@@ -144,28 +146,34 @@ void Core::Impl::CheckNode(NodeView* node) {
   state_check_wanted = true;
   Say(Severity::kVerbose, "Node {} has not answered for {} ms: possibly failing; waiting for other primaries' reports",
       NodeName(*node), std::min(ping_delay, data_delay));
-  if (!Votes(me())) return;
-  BecomeFailedIfMajorityAgrees(node);
-  if (!Failed(*node)) TellSuspicion(*node);
+  node->suspicion_sent_ms = 0;
+  if (Votes(me())) BecomeFailedIfMajorityAgrees(node);
 }
 
 // ---- reports and FAIL ----
 
-// Every voter sends its suspicion to the same few voters: those after the suspect in the order of IDs. One of them
-// then sees a majority without waiting for gossip.
-void Core::Impl::TellSuspicion(const NodeView& suspect) {
+// Every voter sends its suspicion to the same few voters: the responsive ones after the suspect in the order of IDs.
+// One of them then sees a majority without waiting for gossip. Suspects with the same collector share a message.
+void Core::Impl::SendSuspicions() {
   constexpr int kCollectors = 3;
-  const auto begin = nodes.by_id().upper_bound(suspect.id);
-  auto next = begin;
-  for (int told = 0; told < kCollectors;) {
-    if (next == nodes.by_id().end()) next = nodes.by_id().begin();
-    if (next == nodes.by_id().end() || next->second.id == suspect.id) return;
-    const NodeView& node = next->second;
-    ++next;
-    if (!Votes(node) || node.is(kPfail | kFail)) continue;
-    ++told;  // this node may be one of them
-    if (&node != &me() && node.outbound_connected) SendPing(node.outbound, MessageType::kPong);
+  const auto all = nodes.all();
+  std::map<size_t, std::vector<const NodeView*>> suspects;  // by the index of the collector
+  for (size_t i = 0; i < all.size(); ++i) {
+    NodeView& suspect = *all[i];
+    // It is sent again in time, because gossip may be too slow to renew a report.
+    const bool is_sent = suspect.suspicion_sent_ms != 0 && now - suspect.suspicion_sent_ms <= options.node_timeout_ms;
+    if (!Suspected(suspect) || is_sent) continue;
+    suspect.suspicion_sent_ms = now;
+    int collectors = 0;
+    for (size_t at = (i + 1) % all.size(); at != i && collectors < kCollectors; at = (at + 1) % all.size()) {
+      const NodeView& node = *all[at];
+      const bool has_long_been_late = node.ping_sent_ms != 0 && now - node.ping_sent_ms > options.node_timeout_ms / 2;
+      if (!Votes(node) || node.is(kPfail | kFail) || has_long_been_late) continue;
+      ++collectors;  // this node may be one of them
+      if (&node != &me() && node.outbound_connected) suspects[at].push_back(&suspect);
+    }
   }
+  for (const auto& [at, about] : suspects) SendPing(all[at]->outbound, MessageType::kPong, about);
 }
 
 bool Core::Impl::HasGrace(const NodeView& node) const {
@@ -180,6 +188,8 @@ void Core::Impl::BecomeFailedIfMajorityAgrees(NodeView* node) {
   // up to a majority before the suspected get a word in, and the failover would lose what a healthy primary had
   // acknowledged.
   if (now - lease.minority_ms() < RejoinDelayMs(options)) return;
+  // With many suspects, counting all voters for each report would take long.
+  if (node->failure_reports.size() + 1 < majority_at_tick) return;
   node->failure_reports.Expire(now, options.node_timeout_ms);
   const Tally tally =
       quorum().Count([&](const NodeView& other) { return &other == &me() || node->failure_reports.Has(other.id); });

@@ -285,16 +285,16 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
   attempt_.needed = view_.quorum().majority();
   attempt_.epoch = view_.current_epoch + 1;
   // Older versions know no queue, and repeat each request at once. Only another epoch breaks the tie with them.
-  if (std::exchange(attempt_.queued, false) && ++attempt_.collisions > kCollisionsWithoutSkip)
-    attempt_.epoch += random_() % kSkipChoices;
+  const bool has_collided = std::exchange(attempt_.queued, false);
+  if (has_collided && ++attempt_.collisions > kCollisionsWithoutSkip) attempt_.epoch += random_() % kSkipChoices;
   // Replicas that passed on the failure of a primary that responds again could keep it failed for ever, in turns.
   const bool responds = primary.outbound_connected && primary.ping_sent_ms == 0;
-  Decisions out = {
-      Notice("Asking the {} for their votes in epoch {}; {} needed", view_.rule().noun, attempt_.epoch,
-             attempt_.needed),
-      // After so short a delay, some voters may not know of the failure yet.
-      decide::RequestVotes{
-          .epoch = attempt_.epoch, .manual = manual, .failed = attempt_.prompt && !responds ? &primary : nullptr}};
+  Decisions out = {Notice("Asking the {} for their votes in epoch {}; {} needed", view_.rule().noun, attempt_.epoch,
+                          attempt_.needed),
+                   // After so short a delay, some voters may not know of the failure yet.
+                   decide::RequestVotes{.epoch = attempt_.epoch,
+                                        .manual = manual,
+                                        .failed = attempt_.prompt && !responds && !has_collided ? &primary : nullptr}};
   out.Append(OnVote(view_.me(), attempt_.epoch));
   return out;
 }

@@ -13,6 +13,7 @@ class FailureReports {
   bool Add(const NodeId& reporter, Millis now) { return reported_ms_.insert_or_assign(reporter, now).second; }
   void Remove(const NodeId& reporter) { reported_ms_.erase(reporter); }
   bool Has(const NodeId& reporter) const { return reported_ms_.contains(reporter); }
+  int size() const { return static_cast<int>(reported_ms_.size()); }  // with outdated ones
 
   // Drops the outdated reports and returns how many are left.
   int Expire(Millis now, Millis node_timeout_ms) {

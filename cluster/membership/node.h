@@ -29,6 +29,7 @@ struct NodeView {
   Millis provisionally_answered_ms = 0;  // likewise, for a provisional pong
   Millis hung_up_ms = 0;                 // when it closed its link to this node; 0 once it has answered again
   bool gone = false;                     // the link to it was closed or refused, with no message or new link since
+  Millis suspicion_sent_ms = 0;          // see SendSuspicions
   Millis introduced_ms = 0;              // when it last got a MEET because it had not connected
   Millis lost_since_ms = 0;              // since when there is no link to it
   Millis claim_ms = 0;                   // when `claim` was set
