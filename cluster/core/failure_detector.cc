@@ -16,6 +16,7 @@ namespace {
 
 constexpr Millis kRandomPingPeriodMs = 1000;
 constexpr int kRandomPingCandidates = 5;
+constexpr Millis kRedialMsPerNode = 25;
 constexpr int kFailUndoTimeouts = 2;
 constexpr Millis kHandshakeTimeoutMsMin = 1000;
 // The grace is this part of the node timeout, but not longer than the second figure.
@@ -67,12 +68,16 @@ void Core::Impl::OnTick() {
 }
 
 void Core::Impl::TickLinks() {
+  // A dead process refuses a connection at once. The more there are, the longer the pause before the next attempt. A
+  // node that returns connects to this one, and is then dialled at the next tick.
+  const auto gone = std::ranges::count_if(nodes.all(), [](const NodeView* node) { return node->gone; });
+  const Millis redial_ms = std::min(kRedialMsPerNode * (gone - 1), options.node_timeout_ms / 4);
   std::vector<NodeView*> timed_out;
   for (NodeView* node : nodes.all()) {
     if (node->is(kMyself | kNoAddress)) continue;
     if (InHandshake(*node) && now - node->created_ms > HandshakeTimeout())
       timed_out.push_back(node);
-    else if (!node->outbound)
+    else if (!node->outbound && (!node->gone || now - node->outbound_created_ms >= redial_ms))
       OpenLinkTo(node);
   }
   for (NodeView* node : timed_out) {
