@@ -103,7 +103,7 @@ struct Core::Impl : ClusterView {
   std::map<NodeId, Millis> met;      // when this process completed a handshake with the node
   bool own_address_guessed = false;  // see OwnAddress
   Millis wall_ahead_ms = 0;          // see Tick
-  Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0;
+  Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0, next_late_report_ms = 0;
   int majority_at_tick = 0;
   size_t gossip_cursor = 0;  // in the node table: the search for unresponsive nodes goes on from here
   struct Traffic {
@@ -272,7 +272,8 @@ struct Core::Impl : ClusterView {
   // ---- failure_detector.cc
   void OnTick();
   void TickLinks();
-  void PingOldestOfFew();
+  void PingPrimaryOrOldestOfFew();
+  void ReportLatePrimary();
   void CheckNode(NodeView* node);
   bool IsLate(const NodeView& node) const;  // with its pong
   void AskWhoIsLate(NodeView* node);        // another node has reported it as late

@@ -34,7 +34,7 @@ void Core::Impl::OnTick() {
   TickAddresses();
   if (now >= next_random_ping_ms) {
     next_random_ping_ms = now + kRandomPingPeriodMs;
-    PingOldestOfFew();
+    PingPrimaryOrOldestOfFew();
   }
   for (NodeView* node : nodes.all()) {
     if (node->is(kMyself | kHandshake)) continue;
@@ -60,6 +60,7 @@ void Core::Impl::OnTick() {
   CheckDisk();
   if (IsReplica(me())) {
     LeaveSubReplication();
+    ReportLatePrimary();
     Apply(copy.RequestPrimaryOffset());
     failover_check_wanted = true;
     Apply(replica_migration.OnTick());
@@ -100,7 +101,12 @@ void Core::Impl::IntroduceSelf(NodeView* node) {
   SendPing(node->outbound, MessageType::kMeet);
 }
 
-void Core::Impl::PingOldestOfFew() {
+// In a large cluster the other nodes ping a primary rarely, so its replicas watch it.
+void Core::Impl::PingPrimaryOrOldestOfFew() {
+  const NodeView* primary = nodes.PrimaryOf(me());
+  if (primary != nullptr && primary->outbound_connected && primary->ping_sent_ms == 0 &&
+      now - primary->answered_ms > std::max(options.node_timeout_ms / kLate, kRandomPingPeriodMs * 3 / 2))
+    return SendPing(primary->outbound, MessageType::kPing);
   NodeView* oldest = nullptr;
   for (int i = 0; i < kRandomPingCandidates; ++i) {
     NodeView* node = RandomNode();
@@ -108,6 +114,17 @@ void Core::Impl::PingOldestOfFew() {
     if (!oldest || node->answered_ms < oldest->answered_ms) oldest = node;
   }
   if (oldest) SendPing(oldest->outbound, MessageType::kPing);
+}
+
+// The voters then start their timeouts. If the primary's sockets were closed, they have done so already.
+void Core::Impl::ReportLatePrimary() {
+  const NodeView* primary = nodes.PrimaryOf(me());
+  if (primary == nullptr || !IsLate(*primary) || primary->gone || primary->is(kPfail | kFail)) return;
+  if (primary->ping_sent_ms < next_late_report_ms) return;
+  next_late_report_ms = now + options.node_timeout_ms / kLeaseRenewalsMax;
+  for (const NodeView* node : nodes.all())
+    if (Votes(*node) && node != primary && node->abilities != 0 && node->outbound_connected && !IsLate(*node))
+      SendPing(node->outbound, MessageType::kPong, {primary});
 }
 
 bool Core::Impl::IsLate(const NodeView& node) const {
