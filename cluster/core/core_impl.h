@@ -276,7 +276,7 @@ struct Core::Impl : ClusterView {
   void ReportLatePrimary();
   void CheckNode(NodeView* node);
   bool IsLate(const NodeView& node) const;  // with its pong
-  void AskWhoIsLate(NodeView* node);        // another node has reported it as late
+  void AskWhoIsLate(NodeView* node, const NodeView& reporter);
   void IntroduceSelf(NodeView* node);
   Millis HandshakeTimeout() const;
   bool HasGrace(const NodeView& node) const;

@@ -131,10 +131,11 @@ bool Core::Impl::IsLate(const NodeView& node) const {
   return node.ping_sent_ms != 0 && now - node.ping_sent_ms > options.node_timeout_ms / kLate;
 }
 
-void Core::Impl::AskWhoIsLate(NodeView* node) {
+// Gossip repeats a report all the time. A replica reports its primary rarely, so that report counts at once.
+void Core::Impl::AskWhoIsLate(NodeView* node, const NodeView& reporter) {
   if (!node->outbound_connected || node->ping_sent_ms) return;
-  if (now - links.at(node->outbound).last_ping_ms > options.node_timeout_ms / kLeaseRenewalsMax)
-    SendPing(node->outbound, MessageType::kPing);
+  const Millis pause_ms = options.node_timeout_ms / (reporter.primary == node->id ? kLate : kLeaseRenewalsMax);
+  if (now - links.at(node->outbound).last_ping_ms > pause_ms) SendPing(node->outbound, MessageType::kPing);
 }
 
 void Core::Impl::CheckNode(NodeView* node) {

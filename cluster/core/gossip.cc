@@ -255,7 +255,7 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
     // A replica that starts late finds the new node already joined, and cannot see this for itself.
     if (sender && sender->abilities != 0 && g.volume_lost && Failed(*node) && !std::exchange(node->volume_lost, true))
       WantSave();
-    if (sender && sender->abilities != 0 && g.ping_sent_s != 0) AskWhoIsLate(node);
+    if (sender && sender->abilities != 0 && g.ping_sent_s != 0) AskWhoIsLate(node, *sender);
     // Somebody else heard from it lately, and nobody suspects it: no need to ping it ourselves yet. Never believe a
     // date from the future.
     if (!failing && node->ping_sent_ms == 0 && !node->is(kFail | kPfail) &&
