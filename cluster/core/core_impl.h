@@ -97,6 +97,7 @@ struct Core::Impl : ClusterView {
     Millis last_ping_ms = 0;
   };
   std::map<LinkId, Link> links;
+  std::vector<LinkId> strangers;  // inbound links whose node may be unknown, the oldest first
   LinkId next_link = 1;
   // Whether `links` has to be searched at the next tick.
   bool unproven_links = true, probing = true;

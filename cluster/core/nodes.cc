@@ -304,18 +304,12 @@ void Core::Impl::CloseLinkById(LinkId id) {
 
 void Core::Impl::OnLinkAccepted(LinkId id) {
   links[id] = Link{.inbound = true, .open = true, .created_ms = now};
-  if (links.size() <= kStrangersMax) return;
-  size_t strangers = 0;
-  LinkId oldest = id;
-  for (const auto& [other, link] : links) {
-    if (!link.inbound || link.node != nullptr) continue;
-    ++strangers;
-    if (link.created_ms < links[oldest].created_ms || (link.created_ms == links[oldest].created_ms && other < oldest))
-      oldest = other;
-  }
-  if (strangers <= kStrangersMax) return;
-  Say(Severity::kVerbose, "Closing an inbound link: {} of them are open that no known node has used", strangers);
-  CloseLinkById(oldest);
+  strangers.push_back(id);
+  if (strangers.size() <= kStrangersMax) return;
+  std::erase_if(strangers, [this](LinkId other) { return !links.contains(other) || links.at(other).node != nullptr; });
+  if (strangers.size() <= kStrangersMax) return;
+  Say(Severity::kVerbose, "Closing an inbound link: {} of them are open that no known node has used", strangers.size());
+  CloseLinkById(strangers.front());
 }
 
 void Core::Impl::OnLinkOpened(LinkId id) {

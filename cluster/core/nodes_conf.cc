@@ -15,6 +15,7 @@
 #include <iterator>
 #include <set>
 
+#include <fmt/compile.h>
 #include <fmt/format.h>
 
 #include "cluster/base/text.h"
@@ -34,9 +35,9 @@ constexpr FlagName kFlagNames[] = {
 void AppendSlotRanges(std::string& text, const SlotSet& slots) {
   ForEachRange(slots, [&](Slot from, Slot to) {
     if (from == to)
-      fmt::format_to(std::back_inserter(text), " {}", from);
+      fmt::format_to(std::back_inserter(text), FMT_COMPILE(" {}"), from);
     else
-      fmt::format_to(std::back_inserter(text), " {}-{}", from, to);
+      fmt::format_to(std::back_inserter(text), FMT_COMPILE(" {}-{}"), from, to);
   });
 }
 
@@ -129,33 +130,33 @@ void Core::Impl::AppendNodeLine(std::string& text, const NodeView& node, std::op
   const Endpoint& e = node.endpoint;
   const bool for_file = !who;
   auto put = std::back_inserter(text);
-  fmt::format_to(put, "{} {}:{}@{}", node.id.view(), who ? IpFor(e, *who) : e.ip,
+  fmt::format_to(put, FMT_COMPILE("{} {}:{}@{}"), node.id.view(), who ? IpFor(e, *who) : e.ip,
                  who                   ? PortFor(e, *who)
                  : options.tls_cluster ? e.tls_port
                                        : e.port,
                  e.bus_port);
-  if (!e.hostname.empty() || for_file) fmt::format_to(put, ",{}", e.hostname);
+  if (!e.hostname.empty() || for_file) fmt::format_to(put, FMT_COMPILE(",{}"), e.hostname);
   if (for_file) {
     if (options.tls_cluster)
-      fmt::format_to(put, ",tcp-port={}", e.port);
+      fmt::format_to(put, FMT_COMPILE(",tcp-port={}"), e.port);
     else
-      fmt::format_to(put, ",tls-port={}", e.tls_port);
-    if (!node.human_nodename.empty()) fmt::format_to(put, ",nodename={}", node.human_nodename);
-    if (!e.client.ipv4.empty()) fmt::format_to(put, ",client-ipv4={}", e.client.ipv4);
-    if (!e.client.ipv6.empty()) fmt::format_to(put, ",client-ipv6={}", e.client.ipv6);
-    if (e.client.port != 0) fmt::format_to(put, ",client-tcp-port={}", e.client.port);
-    if (e.client.tls_port != 0) fmt::format_to(put, ",client-tls-port={}", e.client.tls_port);
-    fmt::format_to(put, ",shard-id={}", node.shard_id.view());
+      fmt::format_to(put, FMT_COMPILE(",tls-port={}"), e.tls_port);
+    if (!node.human_nodename.empty()) fmt::format_to(put, FMT_COMPILE(",nodename={}"), node.human_nodename);
+    if (!e.client.ipv4.empty()) fmt::format_to(put, FMT_COMPILE(",client-ipv4={}"), e.client.ipv4);
+    if (!e.client.ipv6.empty()) fmt::format_to(put, FMT_COMPILE(",client-ipv6={}"), e.client.ipv6);
+    if (e.client.port != 0) fmt::format_to(put, FMT_COMPILE(",client-tcp-port={}"), e.client.port);
+    if (e.client.tls_port != 0) fmt::format_to(put, FMT_COMPILE(",client-tls-port={}"), e.client.tls_port);
+    fmt::format_to(put, FMT_COMPILE(",shard-id={}"), node.shard_id.view());
   }
   // The file has no nodes in handshake, whose names are passing ones, and so must not refer to them.
   auto named = [&](const NodeView* other) { return other && !(for_file && InHandshake(*other)); };
   const NodeView* primary = nodes.PrimaryOf(node);
   const bool has_primary = named(primary);
-  fmt::format_to(put, " {} {} {} {} {} {}", FlagsText(node.flags), has_primary ? node.primary.view() : "-",
+  fmt::format_to(put, FMT_COMPILE(" {} {} {} {} {} {}"), FlagsText(node.flags), has_primary ? node.primary.view() : "-",
                  UnixTime(node.ping_sent_ms), UnixTime(node.pong_received_ms),
                  has_primary ? primary->config_epoch : node.config_epoch,
                  node.outbound_connected || &node == &me() ? "connected" : "disconnected");
-  AppendSlotRanges(text, node.slots);
+  if (node.slot_count != 0) AppendSlotRanges(text, node.slots);
   if (&node != &me()) return;
   std::set<size_t> open;  // in order, whichever way they go
   for (const OpenSlots* slots : {&migrating_to, &importing_from})

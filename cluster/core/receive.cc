@@ -233,7 +233,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     if (LastAnswerMs(*peer) >= peer->hung_up_ms) peer->hung_up_ms = 0;
     peer->claim_answered_ms = now;
     peer->ping_sent_ms = 0;
-    if (!state_ok) state_check_wanted = true;
+    if (!state_ok && (Votes(*peer) || restart)) state_check_wanted = true;
     // Asked about a claim, the node says itself that it announces another address now.
     const std::string& announced_ip = h.ip.empty() ? peer->endpoint.ip : h.ip;
     if (peer->claim && announced_ip == peer->claim->ip && h.bus_port == peer->claim->bus_port)

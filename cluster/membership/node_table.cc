@@ -1,8 +1,20 @@
 #include "cluster/membership/node_table.h"
 
+#include <algorithm>
+
 #include "cluster/base/invariant.h"
 
 namespace tessera::cluster {
+namespace {
+
+// Prefixes have the order of their IDs.
+uint64_t PrefixOf(const NodeId& id) {
+  uint64_t prefix = 0;
+  for (const unsigned char digit : id.view().substr(0, sizeof prefix)) prefix = prefix << 8 | digit;
+  return prefix;
+}
+
+}  // namespace
 
 NodeId RandomNodeId(std::mt19937_64& random) {
   char text[NodeId::kLength];
@@ -14,8 +26,11 @@ NodeId RandomNodeId(std::mt19937_64& random) {
 }
 
 const NodeView* NodeTable::Find(const NodeId& id) const {
-  const auto found = nodes_.find(id);
-  return found == nodes_.end() ? nullptr : &found->second;
+  const uint64_t prefix = PrefixOf(id);
+  auto at = static_cast<size_t>(std::ranges::lower_bound(prefixes_, prefix) - prefixes_.begin());
+  for (; at < prefixes_.size() && prefixes_[at] == prefix; ++at)
+    if (index_[at]->id == id) return index_[at];
+  return nullptr;
 }
 
 const NodeView* NodeTable::SuccessorOf(const NodeView& primary) const {
@@ -33,7 +48,9 @@ NodeView& NodeTable::Add(const NodeId& id) {
   NodeView& node = entry->second;
   node.id = id;
   MarkVoter(node, voters_);
-  RebuildIndex();
+  const auto at = std::ranges::lower_bound(index_, id, {}, &NodeView::id) - index_.begin();
+  index_.insert(index_.begin() + at, &node);
+  prefixes_.insert(prefixes_.begin() + at, PrefixOf(id));
   return node;
 }
 
@@ -65,7 +82,11 @@ void NodeTable::SetVoters(const Voters& voters) {
 
 void NodeTable::RebuildIndex() {
   index_.clear();
-  for (auto& [id, node] : nodes_) index_.push_back(&node);
+  prefixes_.clear();
+  for (auto& [id, node] : nodes_) {
+    index_.push_back(&node);
+    prefixes_.push_back(PrefixOf(id));
+  }
 }
 
 }  // namespace tessera::cluster

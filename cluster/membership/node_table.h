@@ -58,7 +58,8 @@ class NodeTable {
   void RebuildIndex();
 
   std::map<NodeId, NodeView> nodes_;
-  std::vector<NodeView*> index_;  // faster to walk than the map, which happens many times a second
+  std::vector<NodeView*> index_;    // faster to walk than the map, which happens many times a second
+  std::vector<uint64_t> prefixes_;  // of their IDs; every entry of gossip needs a search
   NodeView* me_ = nullptr;
   Voters voters_;
 };
