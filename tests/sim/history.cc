@@ -131,7 +131,7 @@ History::Claims History::ClaimsOf(int node) const {
   c.followed = core.me().primary;
   c.shard = core.me().shard_id;
   c.epoch = core.me().config_epoch;
-  c.gives = core.InTransit().any();
+  c.gives = c.primary && core.InTransit().any();
   if (c.primary)
     for (size_t i = 0; i < world_.tracked_slots().size(); ++i)
       if (core.me().slots.test(world_.tracked_slots()[i])) c.slots |= 1u << i;

@@ -20,8 +20,7 @@ class LargeRun {
   LifeResult Run() {
     world_.SetSteadyDelays(kDataCentre);
     world_.StartFormedCluster();
-    // Right after the start, all nodes have pinged each other at the same moment.
-    world_.Run(kIdleMs);
+    world_.Run(kIdleMs / 2);  // the start has renewed all leases at the same moment
     Measure("idle, per node and minute", [this] { world_.Run(kIdleMs); }, 60'000 / kIdleMs);
     if (!world_.violated()) Measure("failover, per node", [this] { LoseZone(); }, 1);
     if (!world_.violated()) world_.history().CheckAtEnd();

@@ -55,7 +55,7 @@ void World::StartFormedCluster() {
   std::vector<std::string> ips;
   for (const Server& server : servers_) ips.push_back(server.ip);
   const FormedCluster files(ips, config_.primaries, config_.seed);
-  for (int n = 0; n < size(); ++n) {
+  for (int n = size() - 1; n >= 0; --n) {  // a primary that starts waits for its replicas
     servers_[n].disk.durable = files.NodesConf(n);
     servers_[n].secret = files.secret();
     Restart(n);
