@@ -159,6 +159,32 @@ TEST(Handshake, ForgottenNodesAreForgottenByAll) {
 
 // ---- trust ----
 
+TEST(Gossip, NamesAllUnresponsiveNodesToRedisAndSomeInTurnToTessera) {
+  constexpr size_t kDead = 24;
+  Bench b({{'a', "master", '-', 1, "0-8000"}, {'b', "master", '-', 2, "8001-16383"}});
+  std::string text = b.core->StateText(), error;
+  for (size_t i = 0; i < kDead; ++i)
+    text.insert(0, fmt::format("d{:039x} 10.0.1.{}:7000@17000 slave {} 0 1 2 connected\n", i, i + 1, IdText('b')));
+  b.core = Core::Load(Bench::DefaultOptions(), 42, b.now, text, &error);
+  ASSERT_TRUE(b.core) << error;
+  b.dead.insert('d');
+  b.Settle();
+  const auto suspects_in_pong = [&b] {
+    const Message pong = b.SentOf(b.Deliver(b.From('b')), MessageType::kPong).at(0).message;
+    std::set<NodeId> suspects;
+    for (const GossipEntry& entry : std::get<GossipBody>(pong.body).entries)
+      if ((entry.flags & kPfail) != 0) suspects.insert(entry.id);
+    return suspects;
+  };
+  EXPECT_EQ(suspects_in_pong().size(), kDead);
+  b.abilities = kListsVoters;
+  suspects_in_pong();
+  std::set<NodeId> suspects = suspects_in_pong();
+  EXPECT_EQ(suspects.size(), 16U);
+  suspects.merge(suspects_in_pong());
+  EXPECT_EQ(suspects.size(), kDead);
+}
+
 TEST(Gossip, IntroducesNodesOnlyWhenAKnownNodeTells) {
   Bench b(SixNodes('a'));
   b.Settle();
