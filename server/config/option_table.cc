@@ -217,8 +217,8 @@ constexpr Option kOptions[] = {
                    "cluster with a declared shape spreads the copies of a shard over zones."),
     String<&Config::availability_host>("availability-host", "", kEmptyIsUnset | kListedIfSet)
         .With(kNodeLocal)
-        .Described("Name of the machine, for spreading the copies of a shard. By default, servers that share a kernel "
-                   "are on one host."),
+        .Described("Name of the machine, for spreading the copies of a shard and for the status. By default, servers "
+                   "that share a kernel are on one host."),
     Bool<&Config::import_mode>("import-mode", "no")
         .With(kNodeLocal)
         .Described("Suspend active expiry and eviction while a tool imports data (see CLIENT IMPORT-SOURCE)."),

@@ -74,7 +74,7 @@ constexpr Dependency kDependencies[] = {
     {"cluster-join-secret", kShape, kSerious},
     {"cluster-join-secret-file", kShape, kSerious},
     {"cluster-join-secret-file", kNoJoinSecret, kMinor},
-    {"availability-host", kShape, kMinor},
+    {"availability-host", kBus, kMinor},
     {"cluster-config-file", kBus, kMinor},
     {"cluster-node-timeout", kBus, kMinor},
     {"cluster-port", kBus, kMinor},

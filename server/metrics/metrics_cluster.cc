@@ -4,6 +4,7 @@
 #include "server/metrics/metrics_rows.h"
 
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/own_host.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/execution/commit_tracker.h"
@@ -211,6 +212,25 @@ Value UniformOptions(Source s) {
   return s.services.bus == nullptr ? Value(kAbsent) : s.services.bus->settings().differences().UniformOptions();
 }
 
+Value AvailabilityHost(Source s) { return s.services.bus == nullptr ? Value(kAbsent) : OwnHost(Config(s)); }
+
+// `listed` is 0 if the primaries vote. The fields of the next list are present during a change of the voters.
+Value Voting(Source s) {
+  if (s.services.bus == nullptr) return kAbsent;
+  const cluster::Voters& voters = s.services.bus->core().voters();
+  const cluster::NodeView& me = s.services.bus->core().me();
+  const auto votes = [&me](const cluster::VoterList& list, bool is_listed) {
+    return list.empty() ? me.slot_count > 0 : is_listed;
+  };
+  std::string text = fmt::format("option={},version={},listed={},votes={:d}",
+                                 config::OptionText(Config(s), *s.services.options.Find("cluster-voters")),
+                                 voters.version, voters.list.size(), votes(voters.list, me.in_voter_list));
+  if (voters.next)
+    text += fmt::format(",next_listed={},next_votes={:d}", voters.next->size(),
+                        votes(*voters.next, me.in_next_voter_list));
+  return text;
+}
+
 constexpr MetricRow kCluster[] = {
     {"cluster_enabled",
      kGauge,
@@ -239,6 +259,8 @@ constexpr MetricRow kCluster[] = {
      NodesThatDiffer<&Differences::Counts::options>,
      {"nodes_with_other_options", "Reachable nodes that differ from this node in an option that should be equal."}},
     {"uniform_options", kText, UniformOptions},
+    {"availability_host", kText, AvailabilityHost},
+    {"voting", kText, Voting},
 };
 
 template <auto Member>

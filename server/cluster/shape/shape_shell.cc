@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <fstream>
 #include <tuple>
 #include <utility>
 
@@ -16,6 +15,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_exports.h"
 #include "server/cluster/migration/slot_migration.h"
+#include "server/cluster/own_host.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/config/options.h"
 #include "server/config/text_file.h"
@@ -37,8 +37,6 @@ namespace shape = cluster::shape;
 
 constexpr int64_t kPlanRequestTimeoutMs = 2000;
 constexpr int64_t kPauseAfterFailureMs = 3000;
-// All containers on one machine read the same ID from this file.
-constexpr char kBootIdPath[] = "/proc/sys/kernel/random/boot_id";
 
 shape::Shape ShapeIn(const config::Config& config) {
   return {static_cast<int>(config.cluster_shards), static_cast<int>(config.cluster_replicas_per_shard)};
@@ -101,7 +99,6 @@ Error ShapeShell::Start(cluster::Core& core) {
   } else if (text.status().code() != ENOENT) {
     return fmt::format("Cannot read the declared shape: {}", text.status().text());
   }
-  std::getline(std::ifstream(kBootIdPath), boot_id_);
 
   const shape::Shape configured = ShapeIn(config);
   agent_.emplace(core, saved, configured, loop_.now().unix_ms);
@@ -129,14 +126,10 @@ void ShapeShell::AdjustCoreOptions(cluster::Options& options) const {
   if (!agent_) return;
   options.has_shape = agent_->active();
   options.spreads_voters = agent_->active() && services_.config.cluster_voters == config::ClusterVoters::kAuto;
-  options.host = Host();
+  options.host = OwnHost(services_.config);
   options.abstains = agent_->Abstains();
   options.ignores_meet = agent_->active() && !Secret().empty();
   options.allow_replica_migration = services_.config.cluster_allow_replica_migration && !agent_->PlacesReplicas();
-}
-
-std::string ShapeShell::Host() const {
-  return services_.config.availability_host.empty() ? boot_id_ : OneLine(services_.config.availability_host);
 }
 
 const std::string& ShapeShell::Secret() const {
@@ -152,7 +145,7 @@ shape::Local ShapeShell::Describe() const {
   shape::Local local;
   local.now = loop_.now().mono_ms();
   local.zone = OneLine(config.availability_zone);
-  local.host = Host();
+  local.host = OwnHost(config);
   memory_.Describe(local);
   local.durability = DurabilityIn(config);
   local.sync_eligible = config.sync_eligible;

@@ -76,7 +76,6 @@ class ShapeShell {
   std::string DescribeMigrations() const;
   void FetchFunctions(const cluster::shape::Address& address);
   void WarnOfMissingSecret();
-  std::string Host() const;
   const std::string& Secret() const;
   std::string Proof(std::string_view kind, std::string_view nonce, std::string_view text) const;
   void SaveIfChanged();
@@ -102,7 +101,7 @@ class ShapeShell {
   std::string functions_problem_;
   int64_t functions_failed_ms_ = 0;
   bool warned_of_secret_ = false;
-  std::string secret_from_file_, boot_id_;
+  std::string secret_from_file_;
   bool loaded_ = false;
   cluster::shape::SavedState last_saved_;  // on disk, or on its way there
   bool save_fails_ = false;
