@@ -65,6 +65,17 @@ std::string SlotsSection(const Overview& overview) {
   return out + "</section>\n";
 }
 
+std::string SurvivalSection(const Overview& overview) {
+  if (overview.outlooks.empty()) return {};
+  std::string out = "<section><h3>If a zone or host fails</h3>";
+  for (const Outlook& outlook : overview.outlooks) {
+    out += fmt::format("<p><b>{}</b> {}", outlook.title, Escaped(outlook.summary));
+    for (const std::string& remedy : outlook.remedies) out += "<br>Remedy: " + Escaped(remedy);
+    out += "</p>";
+  }
+  return out + "</section>\n";
+}
+
 std::string Cell(std::string_view text) { return text.empty() ? "<small>&ndash;</small>" : Escaped(text); }
 
 std::string HtmlRow(const NodeRow& node) {
@@ -165,7 +176,7 @@ std::string RenderHtml(const Survey& survey, const Overview& overview, const Pag
   } else {
     summary = SummarySection(overview);
     charts = Escaped(ChartsOf(survey).text());
-    nodes = (overview.has_slots ? SlotsSection(overview) : "") + NodesSection(overview);
+    nodes = SurvivalSection(overview) + (overview.has_slots ? SlotsSection(overview) : "") + NodesSection(overview);
     load = TableSections(LoadTables(survey, kRows));
     memory = TableSections(MemoryTables(EstimateMemory(survey), kRows));
     timeline = TableSection(TimelineOf(survey, kEventRows));

@@ -26,13 +26,6 @@ uint64_t Amount(int64_t number) { return static_cast<uint64_t>(std::max<int64_t>
 
 std::string CountIfKnown(std::optional<int64_t> count) { return count ? CountText(Amount(*count)) : ""; }
 
-bool HasReport(const Member& member) { return member.report.failure.empty(); }
-bool IsUnreachable(const Member& member) { return !HasReport(member) && !member.report.refused; }
-// One request that fails does not prove that a node is down, if the other nodes still reach it.
-bool IsDown(const Member& member) {
-  return member.health == Health::kFailed || (member.health == Health::kSuspected && IsUnreachable(member));
-}
-
 std::vector<SlotRange> RangesOf(const std::set<int>& slots) {
   std::vector<SlotRange> ranges;
   for (const int slot : slots) {
@@ -62,6 +55,7 @@ class Assessment {
     overview_.has_slots = survey_.kind == Survey::Kind::kCluster;
     overview_.has_slots ? AddCluster() : AddReplicatedServer();
     CheckMajority();
+    AddSurvival();
     AddMoves();
     AddPlan();
     AddAdvice();
@@ -145,8 +139,11 @@ class Assessment {
       Alert(subject + " refuses writes: its primary lacks a majority or in-sync replicas");
     std::set<std::string> zones = {primary->report.zone};
     size_t copies = 1, electable = 0;
+    shards_.push_back({primary});
     for (const Member* other : others) {
-      if (other->role != Role::kReplica || IsDown(*other)) continue;
+      if (other->role != Role::kReplica) continue;
+      shards_.back().replicas.push_back(other);
+      if (IsDown(*other)) continue;
       ++copies;
       electable += other->is_electable ? 1 : 0;
       zones.insert(other->report.zone);
@@ -178,6 +175,16 @@ class Assessment {
     if (!expects_failover_ || voters == 0 || reachable - 1 > voters / 2) return;
     Warn(fmt::format("If a primary fails, no replica can be elected: {} of {} would remain, which is no majority",
                      std::max<int64_t>(reachable - 1, 0), Counted(Amount(voters), "voter")));
+  }
+
+  void AddSurvival() {
+    if (survey_.kind == Survey::Kind::kServer) return;
+    Survival survival = AssessSurvival(Topology(survey_, shards_));
+    overview_.outlooks = std::move(survival.outlooks);
+    // They come first, because the warnings about single nodes can fill the list.
+    auto at = overview_.notices.begin();
+    for (std::string& text : survival.warnings)
+      at = overview_.notices.insert(at, {Severity::kWarning, std::move(text)}) + 1;
   }
 
   // The nodes usually share their configuration.
@@ -413,6 +420,7 @@ class Assessment {
 
   const Survey& survey_;
   std::map<std::string, const Member*> by_id_;
+  std::vector<ShardMembers> shards_;
   std::map<std::string, uint64_t> refusals_;  // how many nodes gave each reply
   bool expects_failover_ = false;             // some shard has a replica that may be elected
   Overview overview_;

@@ -9,6 +9,7 @@
 
 #include "server/status/findings.h"
 #include "server/status/survey.h"
+#include "server/status/survival.h"
 
 namespace tessera::status {
 
@@ -55,6 +56,7 @@ struct Overview {
   std::vector<Total> totals = {};
   std::vector<Notice> notices = {};  // problems first
   std::vector<Finding> findings = {};
+  std::vector<Outlook> outlooks = {};
   std::vector<ShardRows> shards = {};  // in the order of their slots, and then the nodes without slots
   std::vector<Move> moves = {};
   std::string shape = {}, plan = {};  // empty unless a shape is declared

@@ -36,6 +36,16 @@ std::optional<TieringReport> TieringIn(const Fields& info) {
   return report;
 }
 
+std::optional<VotingReport> VotingIn(const Fields& info) {
+  if (!info.Has("voting")) return std::nullopt;
+  const Fields voting = Fields::OfValue(info.Text("voting"));
+  VotingReport report = {voting.Text("option"), voting.Number("version")};
+  report.lists.push_back({voting.Number("listed"), voting.Number("votes") == 1});
+  if (voting.Has("next_listed"))
+    report.lists.push_back({voting.Number("next_listed"), voting.Number("next_votes") == 1});
+  return report;
+}
+
 bool IsOutOfMemory(const Fields& info) {
   const int64_t limit = info.Number("maxmemory");
   // While its disk has space, a node refuses writes only if the memory is full of data that cannot move, such as keys.
@@ -69,6 +79,7 @@ NodeReport ReportIn(const Fields& info) {
   NodeReport report;
   report.version = VersionIn(info);
   report.zone = info.Text("availability_zone");
+  report.host = info.Text("availability_host");
   report.loading = info.Number("loading") == 1;
   report.disk_fails = info.Text("aof_last_write_status") == "err" || info.Text("rdb_last_bgsave_status") == "err";
   report.disk_problem = info.Text("disk_problem");
@@ -84,6 +95,7 @@ NodeReport ReportIn(const Fields& info) {
   }
   report.is_replica = info.Has("master_host");
   report.link_is_up = info.Text("master_link_status") == "up";
+  report.is_outside_in_sync_set = info.Find("in_sync") == 0;
   report.refuses_writes = !report.is_replica &&
                           (info.Text("failover_group_serves_writes") == "0" || info.Text("sync_accepts_writes") == "0");
   report.offset = info.Find(report.is_replica ? "slave_repl_offset" : "master_repl_offset");
@@ -99,6 +111,9 @@ NodeReport ReportIn(const Fields& info) {
     if (!info.Has(field)) report.unknown.emplace_back(field);
   report.voters = info.Number("failover_group_voters");
   report.reachable_voters = info.Number("failover_group_reachable_voters");
+  report.lists_voters = report.voters > 0;
+  report.voting = VotingIn(info);
+  report.has_shape = info.Has("cluster_plan_state");
   report.other_users = info.Number("nodes_with_other_users");
   report.other_functions = info.Number("nodes_with_other_functions");
   report.other_options = info.Number("nodes_with_other_options");
@@ -241,6 +256,7 @@ NodeReport ParseReport(std::span<const Reply> replies) {
   if (replies[1].IsError()) report.unknown.emplace_back("cluster_state");
   report.voters = cluster.Number("cluster_voters_count");
   report.reachable_voters = cluster.Number("cluster_voters_reachable");
+  report.lists_voters = report.voters > 0 && cluster.Text("cluster_voters") != "primaries";
   AddOpenSlots(replies[2].text, report);
   AddMigrations(replies[3], report);
   return report;
@@ -269,8 +285,10 @@ std::optional<Plan> ParsePlan(const Reply& reply) {
   Plan plan = {ValueIn(reply, "state").text, ValueIn(reply, "detail").text, ValueIn(reply, "shards").integer,
                ValueIn(reply, "replicas-per-shard").integer};
   if (plan.state.empty() || plan.state == "off") return std::nullopt;
-  for (const Reply& node : ValueIn(reply, "nodes").elements)
+  for (const Reply& node : ValueIn(reply, "nodes").elements) {
     plan.roles[ValueIn(node, "id").text] = ValueIn(node, "role").text;
+    plan.hosts[ValueIn(node, "id").text] = ValueIn(node, "host").text;
+  }
   return plan;
 }
 

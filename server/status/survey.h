@@ -37,16 +37,28 @@ struct TieringReport {
   int64_t values = 0, bytes = 0, capacity = 0, damaged_records = 0;
 };
 
+// The lists of voters (cluster/base/voters.h), as one node knows them.
+struct VotingReport {
+  struct List {
+    int64_t size = 0;  // 0 if the voters are the primaries with slots
+    bool has_this_node = false;
+  };
+
+  std::string option = {};  // cluster-voters
+  int64_t version = 0;
+  std::vector<List> lists = {};  // one, or two during a change
+};
+
 // A node's report about itself.
 struct NodeReport {
   std::string failure = {};  // why there is none
   bool refused = false;      // the node is up, but does not allow the request
 
-  std::string version = {}, zone = {};
+  std::string version = {}, zone = {}, host = {};
   bool loading = false, disk_fails = false, evicts = false;
   std::string disk_problem;
   int64_t disk_wait_ms = 0;
-  bool is_replica = false, link_is_up = false;
+  bool is_replica = false, link_is_up = false, is_outside_in_sync_set = false;
   bool refuses_writes = false;  // a primary without its lease or without enough in-sync replicas
   bool cluster_is_down = false;
   std::string client_errors = {};  // why clients get errors if the node is a primary, such as "is out of memory"
@@ -56,6 +68,8 @@ struct NodeReport {
   bool lists_replicas = true;
   std::vector<std::string> unknown = {};     // what the node does not report, although its health depends on it
   int64_t voters = 0, reachable_voters = 0;  // 0 if the voters are the primaries with slots
+  bool lists_voters = false, has_shape = false;
+  std::optional<VotingReport> voting = {};  // nothing for other servers and older versions
   std::vector<std::string> config_warnings = {};
   // How many nodes differ from this one.
   int64_t other_users = 0, other_functions = 0, other_options = 0;
@@ -94,7 +108,7 @@ struct Member {
 struct Plan {
   std::string state, detail;
   int64_t shards = 0, replicas_per_shard = 0;
-  std::map<std::string, std::string> roles = {};  // by node ID
+  std::map<std::string, std::string> roles = {}, hosts = {};  // by node ID
 };
 
 struct Survey {
@@ -107,6 +121,14 @@ struct Survey {
 };
 
 std::string NameOf(const Member& member);
+inline bool HasReport(const Member& member) { return member.report.failure.empty(); }
+inline bool IsUnreachable(const Member& member) { return !HasReport(member) && !member.report.refused; }
+// One request that fails does not prove that a node is down, if the other nodes still reach it.
+inline bool IsDown(const Member& member) {
+  return member.health == Member::Health::kFailed ||
+         (member.health == Member::Health::kSuspected && IsUnreachable(member));
+}
+
 // A value of a map, which RESP2 sends as an array.
 const protocol::Reply& ValueIn(const protocol::Reply& map, std::string_view name);
 

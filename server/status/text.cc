@@ -87,6 +87,11 @@ std::string RenderSummary(const Overview& overview) { return Headlines(overview,
 std::string RenderText(const Overview& overview) {
   std::string out = Headlines(overview, /*with_details=*/true);
   const auto add = [&out](std::string_view line) { out += OneLine(line) + "\n"; };
+  if (!overview.outlooks.empty()) add("");
+  for (const Outlook& outlook : overview.outlooks) {
+    add(fmt::format("{}   {}", outlook.title, outlook.summary));
+    for (const std::string& remedy : outlook.remedies) add("        Remedy: " + remedy);
+  }
   if (overview.has_slots) {
     add("");
     add("Slots   " + TextBar(overview));

@@ -47,6 +47,17 @@ std::string UtcText(int64_t unix_s) {
   return {text, strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", gmtime_r(&time, &parts))};
 }
 
+std::string ListText(const std::vector<std::string>& items, std::string_view conjunction) {
+  constexpr size_t kItemsMax = 3;
+  std::string text;
+  for (size_t i = 0; i < items.size(); ++i) {
+    if (i == kItemsMax) return fmt::format("{} {} {} more", text, conjunction, CountText(items.size() - i));
+    if (i > 0) text += i + 1 == items.size() ? fmt::format(" {} ", conjunction) : ", ";
+    text += items[i];
+  }
+  return text;
+}
+
 std::string Printable(std::string_view text) {
   constexpr size_t kBytesMax = 100;
   std::string out;

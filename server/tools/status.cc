@@ -59,6 +59,7 @@ Json JsonOf(const status::Member& member) {
                        {"error", text_or_null(report.failure)},
                        {"version", text_or_null(report.version)},
                        {"zone", text_or_null(report.zone)},
+                       {"host", text_or_null(report.host)},
                        {"keys", report.keys},
                        {"used_memory", report.memory},
                        {"maxmemory", report.memory_limit},
@@ -68,12 +69,27 @@ Json JsonOf(const status::Member& member) {
                        {"replication_offset", report.offset}});
 }
 
+Json JsonOf(const status::Outlook& outlook) {
+  Json losses = Json::Array(), remedies = Json::Array();
+  for (const status::Loss& loss : outlook.losses) {
+    Json shards = Json::Array();
+    for (const size_t number : loss.shards) shards.Append(number);
+    losses.Append(Json::Object({{"name", loss.place}, {"majority", loss.takes_majority}, {"shards", shards}}));
+  }
+  for (const std::string& remedy : outlook.remedies) remedies.Append(remedy);
+  return Json::Object({{"kind", outlook.kind},
+                       {"survives", outlook.survives},
+                       {"text", outlook.summary},
+                       {"losses", losses},
+                       {"remedies", remedies}});
+}
+
 void SetStatusFields(const status::Survey& survey, const status::Overview& overview, Report& report) {
   constexpr std::string_view kKinds[] = {"server", "group", "cluster"},
                              kSeverities[] = {"healthy", "warning", "problem"};
   report.Set("kind", kKinds[static_cast<size_t>(survey.kind)]);
   report.Set("state", kSeverities[static_cast<size_t>(overview.severity)]);
-  for (const char* list : {"nodes", "notices", "findings", "migrations"}) report.Set(list, Json::Array());
+  for (const char* list : {"nodes", "notices", "findings", "survival", "migrations"}) report.Set(list, Json::Array());
   for (const status::Member& member : survey.members) report.Append("nodes", JsonOf(member));
   for (const status::Notice& notice : overview.notices)
     report.Append("notices", Json::Object({{"severity", kSeverities[static_cast<size_t>(notice.severity)]},
@@ -81,6 +97,7 @@ void SetStatusFields(const status::Survey& survey, const status::Overview& overv
   for (const status::Finding& finding : overview.findings)
     report.Append("findings",
                   Json::Object({{"kind", finding.kind}, {"text", finding.text}, {"remedy", finding.remedy}}));
+  for (const status::Outlook& outlook : overview.outlooks) report.Append("survival", JsonOf(outlook));
   for (const status::Move& move : overview.moves) report.Append("migrations", move.text);
   if (const std::optional<status::Plan>& plan = survey.plan)
     report.Set("plan", Json::Object({{"state", plan->state},
