@@ -83,6 +83,7 @@ struct StatusPage::Job {
   PeerClient::Command login;  // AUTH; empty without a user
   status::PageView page;
   status::Survey survey;
+  std::vector<status::Member*> unasked;
   std::string own_name;
   std::vector<std::unique_ptr<PeerCall>> calls;
   size_t answers_left = 1;
@@ -143,7 +144,7 @@ void StatusPage::StartSurvey(const std::shared_ptr<Job>& job) {
       member.report.requests_per_s = member.report.activity->requests_per_s;
       if (job->page.memory_report && member.role == status::Member::Role::kPrimary) MeasureOwnMemory(job);
     } else if (member.is_queried) {
-      Query(*job, member);
+      job->unasked.push_back(&member);
     }
   }
   OnAnswer(*job);
@@ -241,7 +242,12 @@ void StatusPage::QueryAsUser(Job& job, status::Member& member) {
 }
 
 void StatusPage::OnAnswer(Job& job) {
-  if (--job.answers_left != 0) return;
+  --job.answers_left;
+  while (!job.unasked.empty() && job.answers_left < status::Survey::kParallelQueriesMax) {
+    Query(job, *job.unasked.back());
+    job.unasked.pop_back();
+  }
+  if (job.answers_left != 0) return;
   const status::Survey survey = std::exchange(job.survey, {});
   const status::Overview overview = status::Assess(survey);
   job.page.source = fmt::format("As {} saw it at {}.", job.own_name, status::UtcText(loop_.now().unix_s()));

@@ -20,8 +20,13 @@ struct Evidence {
 };
 using Verdict = std::optional<Evidence>;
 
+// Of the primaries that report their activity.
+struct ShardLoad {
+  int64_t shards = 0, requests_per_s = 0;
+};
+
 struct Suspect {
-  const Survey& survey;
+  const ShardLoad& all_shards;
   const Member& member;
   const NodeActivity& activity;
 
@@ -138,19 +143,26 @@ Verdict FindHotKey(const Suspect& node) {
       "More shards do not help. Cache the value in the clients (CLIENT TRACKING), or split the key."};
 }
 
-Verdict FindHotShard(const Suspect& node) {
-  constexpr int64_t kWindowS = 30, kFactor = 3;
-  const auto rate_of = [](const NodeActivity& activity) {
-    return static_cast<int64_t>(activity.history.PerSecond(LastHour::kRequests, kWindowS));
-  };
-  const int64_t rate = rate_of(node.activity);
-  if (node.member.slots.empty() || rate < kBusyRequestsPerS) return std::nullopt;
-  int64_t others = 0, their_rate = 0;
-  for (const Member& other : node.survey.members) {
-    if (&other == &node.member || other.slots.empty() || other.report.activity == nullptr) continue;
-    ++others;
-    their_rate += rate_of(*other.report.activity);
+int64_t RecentRequestRate(const NodeActivity& activity) {
+  constexpr int64_t kWindowS = 30;
+  return static_cast<int64_t>(activity.history.PerSecond(LastHour::kRequests, kWindowS));
+}
+
+ShardLoad LoadOfShards(const Survey& survey) {
+  ShardLoad load;
+  for (const Member& member : survey.members) {
+    if (member.slots.empty() || member.report.activity == nullptr) continue;
+    ++load.shards;
+    load.requests_per_s += RecentRequestRate(*member.report.activity);
   }
+  return load;
+}
+
+Verdict FindHotShard(const Suspect& node) {
+  constexpr int64_t kFactor = 3;
+  const int64_t rate = RecentRequestRate(node.activity);
+  if (node.member.slots.empty() || rate < kBusyRequestsPerS) return std::nullopt;
+  const int64_t others = node.all_shards.shards - 1, their_rate = node.all_shards.requests_per_s - rate;
   if (others == 0 || rate < their_rate / others * kFactor) return std::nullopt;
   return Evidence{rate,
                   fmt::format("gets {} requests/s, and the other shards {} on average", CountText(rate),
@@ -286,12 +298,13 @@ constexpr Rule kRules[] = {{"Failing disk", FindFailingTieringDisk},
 
 std::vector<Finding> FindCauses(const Survey& survey) {
   std::vector<Finding> findings;
+  const ShardLoad all_shards = LoadOfShards(survey);
   for (const Rule& rule : kRules) {
     Finding worst;
     int64_t nodes = 0, weight = -1;
     for (const Member& member : survey.members) {
       const Verdict evidence =
-          member.report.activity != nullptr ? rule.find({survey, member, *member.report.activity}) : std::nullopt;
+          member.report.activity != nullptr ? rule.find({all_shards, member, *member.report.activity}) : std::nullopt;
       if (!evidence) continue;
       ++nodes;
       if (evidence->weight > weight)

@@ -209,9 +209,9 @@ class Assessment {
     std::ranges::copy_if(differing, std::back_inserter(odd),
                          [&](const Member* one) { return one->report.*count == most; });
     if (odd.size() == differing.size()) return Warn("The nodes differ in their " + subject);
-    std::string names;
-    for (const Member* member : odd) names += (names.empty() ? "" : ", ") + NameOf(*member);
-    Warn(fmt::format("The nodes differ in their {}: see {}", subject, names));
+    std::vector<std::string> names;
+    for (const Member* member : odd) names.push_back(NameOf(*member));
+    Warn(fmt::format("The nodes differ in their {}: see {}", subject, ListText(names, "and")));
   }
 
   std::string DifferingOptions() const {

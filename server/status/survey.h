@@ -112,6 +112,9 @@ struct Plan {
 };
 
 struct Survey {
+  // How many members are queried at once. Each request takes a socket, and a silent member a whole timeout.
+  static constexpr size_t kParallelQueriesMax = 256;
+
   enum class Kind : uint8_t { kServer, kGroup, kCluster };
 
   Kind kind = Kind::kServer;

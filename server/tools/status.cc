@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <atomic>
 #include <future>
 
 #include "protocol/error_kind.h"
@@ -196,10 +198,16 @@ Reply TakeSurvey(const Connector& connector, Connection& first, status::Survey& 
     ConfirmMember(*other, in_cluster, {member->id});
     if (other->failed()) member->report = {.failure = Connection::Reason(other->Read())};
   };
-  std::vector<std::future<void>> requests;
+  std::vector<status::Member*> members;
   for (status::Member& member : survey.members)
-    if (member.is_queried) requests.push_back(SpawnTask([&query, &member] { query(&member); }));
-  for (std::future<void>& request : requests) request.get();
+    if (member.is_queried) members.push_back(&member);
+  std::atomic<size_t> next = 0;
+  const auto query_members = [&] {
+    for (size_t i = next++; i < members.size(); i = next++) query(members[i]);
+  };
+  std::vector<std::future<void>> workers(std::min(members.size(), status::Survey::kParallelQueriesMax));
+  for (std::future<void>& worker : workers) worker = SpawnTask(query_members);
+  for (std::future<void>& worker : workers) worker.get();
   return {};
 }
 
