@@ -11,6 +11,8 @@
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/cluster/bus/bus.h"
+#include "server/cluster/bus/discovery.h"
+#include "server/cluster/databases.h"
 #include "server/cluster/effect_queue.h"
 #include "server/cluster/failover_group.h"
 #include "server/cluster/files/cluster_files.h"

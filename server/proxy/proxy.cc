@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/base/random.h"
+#include "server/cluster/databases.h"
 #include "server/cluster/forwarding.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
