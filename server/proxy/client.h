@@ -74,6 +74,8 @@ class Client final : private RequestQueue::Listener {
 
   // ---- for the proxy
   void OnSynced();
+  // Whether it waits for messages, lines of MONITOR or invalidations.
+  bool listens() const { return subscriptions_ != 0 || awaits_sync_ || session_.tracking != nullptr; }
   // Whether it relies on the primaries to send it events or invalidations.
   bool follows_shards() const;
   void OpenAllStreams();

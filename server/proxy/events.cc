@@ -124,6 +124,7 @@ void Events::OnLinkUp(OutboundLink& link, bool was_cut_off) {
 
 void Events::OnState(Feed& feed, const PeerState& state) {
   const PeerState before = std::exchange(feed.link().peer, state);
+  if (state.missing_shards != before.missing_shards) proxy_.monitor().OnPeerState();
   if (state.imported_keys != before.imported_keys) proxy_.links().OnKeysMoved();
   const bool has_published = before.is_publishing() || state.publishing != before.publishing;
   if (std::exchange(feed.follows_gap, false) && has_published)
@@ -247,7 +248,7 @@ void Events::OnPush(Feed& feed, std::string_view push) {
   } else if (words[0] == "script") {
     proxy_.script_cache().OnScript(NumberIn(words[1]), words[2], words[3] == "1");
   } else if (words[0] == "receipts") {
-    feed.wants_receipts = true;
+    feed.wants_receipts = any_wants_receipts_ = true;
     feed.last_receipt = {};
     owes_receipts_ = true;
   } else if (words[0] == "state") {
@@ -278,8 +279,8 @@ void Events::SendReceipts() {
 }
 
 void Events::EndOfIteration() {
-  if (std::exchange(owes_receipts_, false) || bus_messages_ != services_.cluster->links().received_messages())
-    SendReceipts();
+  const bool has_read_bus = any_wants_receipts_ && bus_messages_ != services_.cluster->links().received_messages();
+  if (std::exchange(owes_receipts_, false) || has_read_bus) SendReceipts();
   CheckOwners();
   if (std::exchange(has_new_answers_, false)) ReleaseSynced();
 }
@@ -327,8 +328,9 @@ void Events::CheckBusLink(const cluster::NodeId& node, InboundLink& link) {
     link.broadcast.reset();
 }
 
-void Events::Cron() {
-  ReleaseSynced();
+void Events::Cron() { ReleaseSynced(); }
+
+void Events::CheckBusLinks() {
   for (const auto& [id, link] : inbound_.all()) CheckBusLink(id, *link);
 }
 

@@ -43,6 +43,7 @@ class Events final : private PubSub::Relay {
   bool Redirect(const cluster::NodeId& node, uint64_t client, uint64_t receiver, std::string_view keys);
   void EndOfIteration();
   void Cron();
+  void CheckBusLinks();
 
  private:
   class Feed;
@@ -79,7 +80,7 @@ class Events final : private PubSub::Relay {
   std::deque<std::pair<uint64_t, std::function<void()>>> after_sync_;
   uint64_t last_sync_ = 0;
   uint64_t bus_messages_ = 0;  // at the last SendReceipts
-  bool owes_receipts_ = false;
+  bool owes_receipts_ = false, any_wants_receipts_ = false;
   std::set<Session*> monitors_;
 };
 

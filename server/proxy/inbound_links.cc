@@ -137,14 +137,22 @@ std::vector<std::shared_ptr<ForwardedSession>> InboundLinks::AllSessions() const
   return sessions;
 }
 
-void InboundLinks::Cron() {
-  receipts_.Cron(loop_.now().mono_ms(), PatienceMs(services_.config.cluster_node_timeout));
-  // A blocked command must not pop an element for a node that cannot pass it on.
+bool InboundLinks::is_idle() const {
+  const size_t forwarded_sessions = services_.clients.all().size() - services_.clients.size();
+  return forwarded_sessions == links_.size();  // the first one of each
+}
+
+// A blocked command must not pop an element for a node that cannot pass it on.
+void InboundLinks::CloseFailed() {
   for (auto next = links_.begin(); next != links_.end();) {
     const auto& [id, link] = *next++;
     const cluster::NodeView* node = services_.cluster->core().Find(id.view());
     if (node == nullptr || node->is(cluster::kPfail | cluster::kFail)) link->channel_->Fail("the node has failed");
   }
+}
+
+void InboundLinks::Cron() {
+  receipts_.Cron(loop_.now().mono_ms(), PatienceMs(services_.config.cluster_node_timeout));
   // A reply that is held after its condition has failed causes no further report of the barrier.
   if (services_.barrier.failed() != 0) OnBarrierMoved();
   constexpr uint64_t kRunsPerRelease = 10;

@@ -84,6 +84,9 @@ class InboundLinks {
   void Flush();
   bool has_work() const;
   void Cron();
+  // Whether CloseFailed can wait for a second, because no client has a session on this node.
+  bool is_idle() const;
+  void CloseFailed();
   void ShutDown();
 
   // As for ReplyBarrier::Listener.

@@ -39,6 +39,7 @@ void OutboundLinks::ReadSlots() {
     link.route_share = RandomSeed();
     link.is_local = node.is(cluster::kMyself);
     link.down_since_ms = loop_.now().mono_ms();
+    all_are_up_ = false;
   }
   for (const auto& [id, link] : links_) {
     const cluster::NodeView* node = core.Find(id.view());
@@ -92,6 +93,11 @@ bool OutboundLinks::HasMigrationStalled(int64_t& since_ms) const {
          std::max<int64_t>(config.proxy_timeout_ms, WaitLimitMs(config.cluster_node_timeout));
 }
 
+bool OutboundLinks::is_idle() const {
+  const cluster::Core& core = services_.cluster->core();
+  return all_are_up_ && core.ok() && cluster_down_since_ms_ == 0 && core.nodes().size() == links_.size();
+}
+
 void OutboundLinks::Cron() {
   const cluster::Core& core = services_.cluster->core();
   const int64_t now_ms = loop_.now().mono_ms();
@@ -102,6 +108,7 @@ void OutboundLinks::Cron() {
     Refresh();
   }
   services_.stats.proxy_unreachable_shards = 0;
+  all_are_up_ = true;
   for (auto next = links_.begin(); next != links_.end();) {
     const std::shared_ptr<OutboundLink> link = (next++)->second;
     const cluster::NodeView* node = core.Find(link->id.view());
@@ -116,6 +123,7 @@ void OutboundLinks::Cron() {
       Connect(*link, *node);
     }
     services_.stats.proxy_unreachable_shards += link->owns_slots() && !link->is_up();
+    all_are_up_ &= link->is_up();
   }
 }
 
@@ -167,6 +175,7 @@ void OutboundLinks::OpenChannel(OutboundLink& link) {
   const auto closed = [this, &link](const std::string& reason) {
     if (!loop_.stopped()) log::Notice("proxy-port lost its link to {}: {}", link.address, reason);
     link.channel.reset();
+    all_are_up_ = false;
     link.down_since_ms = loop_.now().mono_ms();
     link.failure = reason;
   };

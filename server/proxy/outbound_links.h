@@ -50,6 +50,7 @@ struct OutboundLink : std::enable_shared_from_this<OutboundLink> {
     uint64_t received_bytes = 0;  // of the channel, when it began
     int64_t ms = 0;               // since the probe, if there is one
     bool is_probed = false, wants_probe = false;
+    bool is_awaited = false;  // by a request, since the last check
   } silence;
   int64_t suspected_ms = 0;  // on the bus
   // ---- while it is down
@@ -90,6 +91,8 @@ class OutboundLinks {
   bool HasMigrationStalled(int64_t& since_ms) const;
   void OnKeysMoved() { keys_moved_ms_ = loop_.now().mono_ms(); }
 
+  // Whether Cron can wait for a second, because the cluster and all links are up.
+  bool is_idle() const;
   void Cron();
   void Flush();
   void FlushLocal();
@@ -115,6 +118,7 @@ class OutboundLinks {
   uint64_t routing_version_ = UINT64_MAX, version_ = 0;
   int64_t cluster_down_since_ms_ = 0;  // 0: it is up
   int64_t keys_moved_ms_ = 0;
+  bool all_are_up_ = false;
 };
 
 }  // namespace tessera::proxy

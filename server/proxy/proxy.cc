@@ -102,15 +102,34 @@ void Proxy::Cron() {
   if (!services_.unit.under_way()) copies_.Cron();
   const bool was_entry = std::exchange(is_entry_, services_.config.proxy_port != 0 || !clients_.empty());
   if (was_entry && !is_entry_) outbound_.CloseAll();
-  if (is_entry_) outbound_.Cron();
   monitor_.Cron();
+
+  bool has_requests = false, has_listeners = false;
+  for (const Client* client : clients_) {
+    has_requests |= client->has_requests();
+    has_listeners |= client->listens();
+  }
+  // Visiting all links in each run would cost an idle node of a large cluster more than the bus does.
+  constexpr uint64_t kRunsPerIdleCheck = 10;
+  const bool is_idle = !has_requests && !has_listeners && was_entry == is_entry_ && monitor_.is_idle() &&
+                       inbound_.is_idle() && (!is_entry_ || outbound_.is_idle());
+  if (++cron_runs_ % kRunsPerIdleCheck == 0 || !is_idle) CheckLinks(has_listeners);
+
   if (!is_entry_) return;
   ForEachClient([](Client& client) { client.Cron(); });
   const auto waits = [](Client* client) {
     return client->has_requests() && client->session().blocked.kind != BlockKind::kKeys;
   };
-  services_.stats.proxy_waiting_clients = static_cast<uint64_t>(std::ranges::count_if(clients_, waits));
+  services_.stats.proxy_waiting_clients =
+      has_requests ? static_cast<uint64_t>(std::ranges::count_if(clients_, waits)) : 0;
   spare_keys_ = RequestKeys();
+}
+
+void Proxy::CheckLinks(bool has_listeners) {
+  inbound_.CloseFailed();
+  events_.CheckBusLinks();
+  if (is_entry_) outbound_.Cron();
+  monitor_.CheckLinks(has_listeners);
 }
 
 // A client that gets no reply cannot know whether its write has run, and many libraries would send it again.

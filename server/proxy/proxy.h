@@ -71,6 +71,7 @@ class Proxy {
 
  private:
   void Wake();
+  void CheckLinks(bool has_listeners);
 
   EventLoop& loop_;
   Services& services_;
@@ -89,7 +90,8 @@ class Proxy {
   cross_slot::CopiesPool copies_;
   ScriptHistory script_history_;
   uint64_t last_transaction_;  // it starts at random, so that it differs from that of every other process
-  bool is_entry_ = false;      // it has opened links
+  uint64_t cron_runs_ = 0;
+  bool is_entry_ = false;  // it has opened links
   bool has_work_ = false, run_posted_ = false;
 };
 

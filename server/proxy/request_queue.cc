@@ -554,6 +554,8 @@ bool RequestQueue::IsOverdue(const ClientStream& stream) const {
 
 void RequestQueue::Cron() {
   RenewLocks();
+  if (in_flight_ != 0)
+    for (const auto& stream : streams_) stream->link()->silence.is_awaited |= stream->oldest() != nullptr;
   const bool is_overdue =
       !empty() && std::ranges::any_of(streams_, [this](const auto& stream) { return IsOverdue(*stream); });
   // If this node has stalled, the replies may be unread. So it gives up only in the next run.
