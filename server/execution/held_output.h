@@ -31,6 +31,9 @@ class HeldOutput {
     return session.out.size();
   }
 
+  // The session has taken over its written_offset from a former one, whose replies have all been sent.
+  void OnEarlierWrite(const Session& session) { written_offset_ = session.written_offset; }
+
   // As of the last call of Sendable.
   bool empty() const { return holds_.empty(); }
   size_t replies() const;  // those that were submitted one by one

@@ -338,6 +338,7 @@ void Client::OnMissedMessages() {
 void Client::Cron() {
   if (catching_up_since_ms_ != 0) OnProgress();
   queue_.Cron();
+  if (!watch_ && session_.tracking == nullptr) queue_.CloseIdleStreams();
   // The timeout has started again on another node.
   if (session_.blocked.kind == BlockKind::kKeys && blocked_until_ms_ != 0 && queue_.was_repeated() &&
       proxy_.loop().now().mono_ms() >= blocked_until_ms_)

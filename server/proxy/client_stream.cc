@@ -10,6 +10,7 @@ void ClientStream::Send(Part& part) {
   (oldest_ == nullptr ? oldest_ : newest_->next_in_stream) = &part;
   newest_ = &part;
   if (unsent_ == nullptr) unsent_ = &part;
+  idle = {};
   HasOutput();
 }
 

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -106,6 +107,13 @@ class ClientStream final : public Channel::Stream {
   bool must_resume = false;  // the owner skips requests
   bool has_written = false;
   std::string confirmed;  // the condition of WAIT or WAITAOF that all these writes have met
+
+  // Since its last part (idle_streams.cc).
+  struct Idle {
+    int64_t since_ms = 0;  // 0: not noticed yet
+    bool has_requested_offset = false;
+    std::optional<uint64_t> offset = {};
+  } idle;
 
  private:
   bool Produce(std::string& out, size_t limit) override;

@@ -80,6 +80,7 @@ class Events::Feed final : public Channel::Stream {
   void OnClosed(Frame how) override {
     events_.proxy_.loop().Post([ended = std::move(events_.feeds_.extract(link_->id).mapped())] {});
     events_.link_was_lost_ = true;
+    events_.proxy_.ForEachClient([&](Client& client) { client.queue().OnLinkLost(*link_, how); });
     if (!link_->is_up()) return;
     if (how == Frame::kGoodbye) {
       link_->channel->Fail("it has shut down", how);

@@ -176,10 +176,8 @@ bool ForwardedSession::RunAsDelegate(Argv argv) {
   session_.blocked.kind = BlockKind::kProxy;
   if (delegate_ == nullptr) delegate_ = std::make_unique<Delegate>(links_.proxy(), session_);
   delegate_->Run(*row, argv, [this](std::string_view reply) {
-    const std::string push = EncodePush({"delegated", "1"});
     const std::string_view mark = protocol::IsRawError(reply) ? kFinalMark : "";
-    session_.out.Append(push);
-    SubmitReply(push.size(), 0);
+    Report(EncodePush({"delegated", "1"}));
     session_.out.Append(mark);
     session_.out.Append(reply);
     SubmitReply(mark.size() + reply.size(), 0);
@@ -361,7 +359,10 @@ void ForwardedSession::ReportBlocked() {
   const std::string timeout = std::to_string(deadline_us == 0 ? 0 : left_ms);
   std::vector<std::string_view> words = {"blocked", timeout};
   for (const std::string& argument : services_.blocked_keys.ArgumentsOf(session_)) words.emplace_back(argument);
-  const std::string push = EncodePush(words);
+  Report(EncodePush(words));
+}
+
+void ForwardedSession::Report(std::string_view push) {
   session_.out.Append(push);
   SubmitReply(push.size(), 0);
 }
@@ -399,6 +400,14 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       break;
     case Directive::kWroteAll:
       session_.written_offset = services_.replication.data_offset();
+      break;
+    case Directive::kReportOffset:
+      Report(EncodePush({"offset", std::to_string(session_.written_offset)}));
+      break;
+    case Directive::kWroteUpTo:
+      if (NumberIn(first) > INT64_MAX) return false;
+      session_.written_offset = static_cast<int64_t>(NumberIn(first));
+      held_.OnEarlierWrite(session_);
       break;
     case Directive::kAbandon:
       AbandonTransaction();

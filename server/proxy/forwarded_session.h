@@ -85,6 +85,8 @@ class ForwardedSession final : public SessionLink,
   // Looks at the reply that the current request has written. Returns the number of bytes that it has added.
   size_t InspectReply();
   void ReportBlocked();
+  // For a push that shows no data.
+  void Report(std::string_view push);
   // Holds the output from this byte on until the published messages have arrived (receipts.h).
   void AwaitReceipts(uint64_t first_byte);
   size_t BytesBeforeReceipts() const;

@@ -28,8 +28,6 @@ constexpr uint32_t kAttemptsForSettledSlot = 50;
 constexpr int64_t kPatienceMs = 2000;
 // The owners send no more replies to a client with this much unread output.
 constexpr size_t kUnreadBytesMax = 32 << 20;
-// With the stream's entry in its channel, and its small buffers.
-constexpr size_t kStreamBytes = sizeof(ClientStream) + 128;
 
 ptrdiff_t BytesOf(const Part& part) {
   return static_cast<ptrdiff_t>(sizeof part + part.request.size() + part.reply.size());
@@ -200,6 +198,7 @@ ClientStream& RequestQueue::StreamTo(OutboundLink& link) {
       *streams_.emplace_back(std::make_shared<ClientStream>(link, static_cast<ClientStream::Listener&>(*this)));
   stream.SetState(state_);
   session_.overhead.Add(kStreamBytes);
+  RestoreWrites(stream);
   return stream;
 }
 
@@ -307,6 +306,9 @@ void RequestQueue::OnPush(ClientStream& stream, std::string_view push) {
   if (protocol::RawText(elements[0]) == "invalidate") {
     // It must not overtake the reply that has filled the client's cache.
     Invalidate({last_answered_, std::string(elements[1]), stream.link()});
+  } else if (protocol::RawText(elements[0]) == "offset") {
+    // A part that was sent after the request may change the offset.
+    if (stream.idle.has_requested_offset) stream.idle.offset = NumberIn(protocol::RawText(elements[1]));
   } else if (Part* part = stream.oldest()) {
     if (protocol::RawText(elements[0]) == "delegated") return OnDelegated(*part);
     if (protocol::RawText(elements[0]) == "draws") {
@@ -515,6 +517,8 @@ RequestQueue::Writes RequestQueue::WritesWithout(std::string_view condition) con
                    .may_be_lost = writes_may_be_lost_};
   for (const auto& stream : streams_)
     if (stream->has_written && stream->confirmed != condition) writes.nodes.push_back(stream->link());
+  for (const EarlierWrites& earlier : earlier_writes_)
+    if (earlier.has_written && earlier.confirmed != condition) writes.nodes.push_back(earlier.link);
   return writes;
 }
 
@@ -522,6 +526,7 @@ void RequestQueue::ForgetDoubts() {
   first_write_version_ = 0;
   writes_may_be_lost_ = false;
   for (const auto& stream : streams_) stream->has_written &= stream->link()->owns_slots();
+  for (EarlierWrites& earlier : earlier_writes_) earlier.has_written &= earlier.link->owns_slots();
 }
 
 void RequestQueue::SetConfirmed(const OutboundLink& node, std::string_view condition) {

@@ -94,12 +94,18 @@ class RequestQueue final : private ClientStream::Listener {
   // Call it when the client has read some of its output.
   void GrantCredit();
   void Cron();
+  // The client must have no watches and no tracking, which would end with the streams.
+  void CloseIdleStreams();
+  // For the writes of streams that are closed. `how` is what an open stream would get.
+  void OnLinkLost(const OutboundLink& link, Frame how);
   // Drops all requests. Those that have been sent still run, unless they block.
   void Close();
 
  private:
   // With so much in requests and early replies, the client's further requests wait.
   static constexpr size_t kBytesMax = 1 << 20;
+  // With the stream's entry in its channel, and its small buffers.
+  static constexpr size_t kStreamBytes = sizeof(ClientStream) + 128;
   struct Group {
     size_t parts;
     Finish finish;
@@ -113,6 +119,13 @@ class RequestQueue final : private ClientStream::Listener {
     std::string keys;
     std::shared_ptr<OutboundLink> from;
   };
+  // All that WAIT needs of a stream that was closed while it was idle.
+  struct EarlierWrites {
+    std::shared_ptr<OutboundLink> link;
+    uint64_t offset;
+    bool has_written;
+    std::string confirmed;
+  };
 
   void SendParts();
   // Returns false if the part must wait.
@@ -123,6 +136,11 @@ class RequestQueue final : private ClientStream::Listener {
   void RepeatAcrossShards();
   void ResumeLaterRequests();
   ClientStream& StreamTo(OutboundLink& link);
+  bool MayCloseStreams() const;
+  // Returns true once the stream can be closed.
+  bool PrepareToClose(ClientStream& stream);
+  void RestoreWrites(ClientStream& stream);
+  std::optional<EarlierWrites> TakeEarlierWrites(const OutboundLink& link);
   void OnRefusal(Part& part, Refusal refusal, std::string_view reply);
   // Counts the time from the first call. A `link` that has been down for long ends it at once.
   bool HasWaitedTooLong(const OutboundLink* link);
@@ -153,6 +171,7 @@ class RequestQueue final : private ClientStream::Listener {
   Listener& listener_;
   std::string state_;
   std::vector<std::shared_ptr<ClientStream>> streams_;
+  std::vector<EarlierWrites> earlier_writes_;  // on nodes to which it has no stream
 
   std::deque<Part> parts_;
   std::list<Group> groups_;

@@ -7,6 +7,7 @@
 //   blocked milliseconds argv...   the request waits, for this long or for ever (0); argv continues it on another node
 //   delegated 1                    the script may write to any shard
 //   draws text                     version 4: the request was undone, and its next run needs these (EncodeDraws)
+//   offset number                  version 5: the answer to kReportOffset
 //   message|smessage channel text  a keyspace event, or a message to a shard channel
 //   missed                         published messages may not have reached the entry node
 //   synced number                  the answer to kSync
@@ -53,6 +54,9 @@ enum class Directive : char {
   kForget = 'g',       // all shards have committed that transaction
   kSpansSlots = 'v',   // version 2: see Session::spans_slots
   kReportDraws = 'y',  // version 4: the entry node knows the push `draws`
+  // Since version 5, for a session that ends while its client is idle (idle_streams.cc).
+  kReportOffset = 'O',  // push the offset that WAIT would wait for
+  kWroteUpTo = 'W',     // offset: as the client's former session has reported it
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
