@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "cluster/bus/message.h"
 #include "persistence/files/atomic_file.h"
 #include "protocol/error_kind.h"
 #include "server/base/one_line.h"
@@ -46,6 +47,15 @@ std::string SharedPathOf(const config::Config& config) { return config.cluster_c
 
 bool IsLoginRefused(std::string_view text) {
   return text.starts_with("AUTH failed") || IsErrorOf(text, ErrorKind::kNoAuth, ErrorKind::kNoPerm);
+}
+
+// This is much cheaper than listing the members, and is false nearly all the time.
+bool MayDifferFromOthers(const cluster::Core& core, const cluster::SettingsStamp& own) {
+  return std::ranges::any_of(core.nodes(), [&own](const auto& entry) {
+    const cluster::NodeView& node = entry.second;
+    if ((node.abilities & cluster::kHasSettings) == 0) return false;
+    return !node.settings || !node.settings->in_use() || node.settings->stamp != own;
+  });
 }
 
 }  // namespace
@@ -115,7 +125,7 @@ void SettingsShell::Tick() {
   if (agent_->saved().last_applied.contains(kOutdatedAofBase) && services_.durability.SyncedStreamOffset() >= 0)
     agent_->ChangeSaved().last_applied.erase(kOutdatedAofBase);
   agent_->Tick(now_ms);
-  const bool is_behind = IsBehind();
+  const bool is_behind = MayDifferFromOthers(shell_.core(), state().stamp) && IsBehind();
   behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
   const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
   // An old password must not give access to the data in the meantime.

@@ -20,7 +20,7 @@ using cluster::catalog::Version;
 
 // Files have the first name since the time when only search had shared entries.
 constexpr std::string_view kRecordsSection = "search-versions", kHorizonSection = "catalog-horizon";
-constexpr int kRepairTickMs = 100;
+constexpr int kRepairTickMs = 100, kUnusedTickMs = 1000;
 constexpr int64_t kCascadeTimeoutMs = 120'000;
 // A node that learns of a removal later than this keeps the entry's keys: they may be new ones.
 constexpr int64_t kCascadeWithinMs = 10'000;
@@ -37,7 +37,14 @@ uint64_t StableHash(std::string_view bytes) { return store::Murmur64A(bytes, 0) 
 
 SharedCatalog::SharedCatalog(const Node& node)
     : node_(node), records_(node.keyspace.section(kRecordsSection)), horizon_(node.keyspace.section(kHorizonSection)) {
-  if (node.config.cluster_enabled) node.shards.loop().Every(kRepairTickMs, [this] { Tick(); });
+  if (!node.config.cluster_enabled) return;
+  node.shards.loop().Every(kRepairTickMs, [this] {
+    if (repair_.in_use()) Tick();
+  });
+  // Most clusters share nothing. This only finds the entries that have come without a command, as from a file.
+  node.shards.loop().Every(kUnusedTickMs, [this] {
+    if (!repair_.in_use()) Tick();
+  });
 }
 
 void SharedCatalog::Register(SharedKind& kind) {
