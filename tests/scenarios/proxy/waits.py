@@ -274,6 +274,28 @@ def test_a_node_is_not_ready_only_if_others_reach_more_shards(options):
 
 @pytest.mark.extended
 @pytest.mark.in_child(launch=namespaces.run_inside)
+def test_a_node_without_clients_finds_out_that_it_is_cut_off(options):
+    with namespaces.Network(4) as network:
+        cluster = ProxiedShards(options.server, hosts=network.hosts, appendonly="no", node_timeout_ms=600_000)
+        replica = cluster.add_replica(cluster.source)
+        network.cut([(network.hosts[3], network.hosts[1])])
+        wait_for_field(replica, "proxy_cut_off", 1)
+        network.heal()
+        wait_for_field(replica, "not_ready_because", "")
+
+
+@pytest.mark.extended
+def test_a_shard_that_stops_for_all_does_not_cut_off_the_only_node_with_clients(options):
+    cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=600_000)
+    listener = subscriber(cluster.third)
+    cluster.target.stop()
+    time.sleep(8)  # a probe, its silence, and the three seconds of the rule
+    equal(listener("PING"), [b"pong", b""])
+    assert "This node is not ready" not in cluster.third.log()
+
+
+@pytest.mark.extended
+@pytest.mark.in_child(launch=namespaces.run_inside)
 def test_a_subscriber_is_closed_while_the_bus_to_a_living_publisher_is_cut(options):
     with namespaces.Network(4) as network:
         cluster = ProxiedShards(options.server, hosts=network.hosts, appendonly="no", node_timeout_ms=3000)
