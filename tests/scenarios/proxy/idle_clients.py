@@ -100,14 +100,14 @@ def test_a_transaction_keeps_the_sessions_that_hold_its_locks(options):
 @pytest.mark.long_form(1)
 def test_a_session_that_has_written_to_an_older_node_stays(options):
     cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=120_000)
-    owner = cluster.source
+    owner, key = cluster.target, KEYS[1]
     owner.terminate()
     owner.binary = options.previous or build_release("0.3.0")
     owner.start()
-    replica = cluster.add_replica(owner, options.server)
+    replica = cluster.add_replica(owner)
     writer = connect(cluster.third)
     with held_back(replica):
-        writer.ok("SET", "b", 1)
+        writer.ok("SET", key, 1)
         reader, *_ = outlast_idle_sessions(cluster.third, [owner])
-        equal((writer("WAIT", 1, 50), reader("GET", "b")), (0, b"1"))
+        equal((writer("WAIT", 1, 50), reader("GET", key)), (0, b"1"))
     equal(writer("WAIT", 1, 0), 1)
