@@ -37,6 +37,8 @@ Members Agent::CurrentMembers() const {
 }
 
 bool Agent::IsForeign(const Members& members) {
+  // Each tick asks, and searching for every voter is slow in a large cluster.
+  if (std::ranges::none_of(members.others, &Member::foreign)) return false;
   return IsMajority(members.voters, [&](const NodeId& id) { return members.Find(id) && members.Find(id)->foreign; });
 }
 
