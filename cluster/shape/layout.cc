@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "cluster/shape/guards.h"
+#include "cluster/shape/survival.h"
 
 namespace tessera::cluster::shape {
 namespace {
@@ -27,18 +28,35 @@ bool IsPreferredToStay(const Member* a, const Member* b) {
   return a->id < b->id;
 }
 
-// Without a join secret, an idle node with a new name may belong to another deployment. It gets only a vacant place.
-void PutStrangersLast(const Observation& observation, Members& all) {
-  if (observation.has_join_secret) return;
+std::string WithoutDigits(std::string name) {
+  std::erase_if(name, [](char c) { return c >= '0' && c <= '9'; });
+  return name;
+}
+
+// Without a join secret, an idle node with a new name may belong to another deployment. It gets only a vacant place,
+// unless the shape needs it to survive and its name differs from a member's only in its numbers. Returns the nodes
+// without such a name.
+std::set<const Member*> PutStrangersLast(const Observation& observation, Members& all) {
+  if (observation.has_join_secret) return {};
   std::set<NodeId> returned;
   std::set<std::string_view> names_in_use;
+  std::set<std::string> patterns;
   for (const Member* member : all) {
     returned.insert(member->report->returned.begin(), member->report->returned.end());
-    if (!member->report->idle()) names_in_use.insert(member->report->name);
+    if (member->report->idle()) continue;
+    names_in_use.insert(member->report->name);
+    patterns.insert(WithoutDigits(member->report->name));
   }
-  std::stable_partition(all.begin(), all.end(), [&](const Member* member) {
+  const auto strangers = std::ranges::stable_partition(all, [&](const Member* member) {
     return !member->report->idle() || (returned.contains(member->id) && !names_in_use.contains(member->report->name));
   });
+  std::set<const Member*> foreign;
+  for (const Member* member : strangers) {
+    const std::string& name = member->report->name;
+    if (!patterns.contains(WithoutDigits(name)) || (!name.empty() && names_in_use.contains(name)))
+      foreign.insert(member);
+  }
+  return foreign;
 }
 
 // The first `places` candidates, but with at least `eligible_wanted` nodes that have sync-eligible, if there are so
@@ -136,7 +154,7 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
   for (const Member& member : observation.members)
     if (member.report) all.push_back(&member);
   std::ranges::sort(all, IsPreferredToStay);
-  PutStrangersLast(observation, all);
+  const std::set<const Member*> foreign = PutStrangersLast(observation, all);
 
   Members candidates;
   int owners = 0, eligible_per_shard = 0;
@@ -151,6 +169,12 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
   const int shards = may_shrink ? shape.shards : std::max(shape.shards, owners);
   Layout layout;
   layout.staying = ChooseStaying(candidates, shards * shape.copies(), shards * eligible_per_shard);
+  const auto may_replace = [&](const Member& spare, const Member& member) {
+    return (eligible_per_shard == 0 || IsEligible(&spare) || !IsEligible(&member)) &&
+           (!foreign.contains(&spare) || foreign.contains(&member));
+  };
+  if (AllAreCurrent(observation))
+    ExchangeForSurvival(layout.staying, candidates, {shards, shape.replicas}, may_replace);
   const std::set<const Member*> stays(layout.staying.begin(), layout.staying.end());
   layout.wanted_shards = CountWantedShards(observation, shape, static_cast<int>(stays.size()), may_shrink);
 
@@ -169,6 +193,7 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
       empty.push_back(by_primary[member->id]);
     } else if (!member->report->draining) {
       layout.spares.push_back(member);
+      if (!foreign.contains(member)) layout.known_spares.push_back(member);
     }
   }
 

@@ -32,6 +32,7 @@ struct Layout {
   Members staying;               // all nodes that the shape has a place for
   Members unplaced;              // those of them that are idle and in no shard
   Members spares;                // idle nodes that the shape has no place for, and that are not draining
+  Members known_spares;          // those of them that belong to this deployment, as far as that is known
   Members strays;                // replicas of nodes that lead no shard
 };
 

@@ -66,8 +66,9 @@ struct Durability {
 
 inline constexpr std::string_view kComparesWithReplicas = "has restarted, and compares its data with its replicas";
 
-// A report of revision 0 comes from Tessera 0.1. It lacks the fields from `durability` on.
-inline constexpr int kReportRevision = 1;
+// A report of revision 0 comes from Tessera 0.1. It lacks the fields from `durability` on. Revision 1 comes from
+// Tessera 0.2 to 0.4, whose planners choose the spares by their names alone.
+inline constexpr int kReportRevision = 2;
 
 // A node's report about itself.
 struct Report {

@@ -9,6 +9,7 @@
 #include "cluster/colocation/placement.h"
 #include "cluster/shape/guards.h"
 #include "cluster/shape/steps.h"
+#include "cluster/shape/survival.h"
 
 namespace tessera::cluster::shape {
 namespace {
@@ -73,6 +74,18 @@ Plan Migrate(const Shard& from, const Shard& to, int wanted, const Shape& shape)
                  to.primary->id, count);
 }
 
+// A shard without slots can exchange its replicas freely, so it waits for the nodes that are down or yet to come.
+std::optional<Plan> AwaitSpread(const Observation& observation, const Shape& shape, const Layout& layout,
+                                const Shard& to) {
+  const bool expects_nodes =
+      std::ssize(layout.staying) < shape.nodes() || std::ranges::any_of(observation.members, &Member::down);
+  if (to.slots() > 0 || shape.replicas == 0 || !expects_nodes || !IsConfined(to.staying, layout.staying))
+    return std::nullopt;
+  return Plan{
+      State::kWaiting,
+      fmt::format("{} needs a replica in another zone or on another host before it takes slots", to.primary->label)};
+}
+
 // A shard that lacks a replica can get one only from the shard that is being dissolved. The complete shards take those
 // slots first, beyond their share.
 std::optional<Plan> FreeNodesForRepair(const Layout& layout, const Shape& shape) {
@@ -123,6 +136,7 @@ std::optional<Plan> NextMove(const Observation& observation, const Shape& shape,
     if (unowned > 0) return Claim(layout, shards[needy], std::min(unowned, lack), unowned);
     const Shard& from = dissolves ? layout.dissolved.front() : shards[rich];
     Plan plan = Migrate(from, shards[needy], std::min(dissolves ? from.slots() : surpluses[rich], lack), shape);
+    if (!dissolves) plan = AwaitSpread(observation, shape, layout, shards[needy]).value_or(plan);
     if (plan.state != State::kWaiting) return plan;
     if (!obstacle) obstacle = std::move(plan);
   }

@@ -39,6 +39,9 @@ struct Observation {
 // Whether every reachable node has cluster-colocate-slots on. Any other node might split the groups again.
 bool AllColocate(const Observation& observation);
 
+// Whether no node reports an older revision. Such a node runs its own planner, which must come to the same layout.
+bool AllAreCurrent(const Observation& observation);
+
 enum class State { kOff, kForming, kWorking, kWaiting, kPaused, kDone };
 enum class Role { kPrimary, kReplica, kJoining, kSpare, kDraining, kDrained, kFailed };
 std::string_view NameOf(State state);

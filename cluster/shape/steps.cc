@@ -11,6 +11,7 @@
 
 #include "cluster/shape/guards.h"
 #include "cluster/shape/moves.h"
+#include "cluster/shape/survival.h"
 
 namespace tessera::cluster::shape {
 namespace {
@@ -75,6 +76,7 @@ class Rules {
                             &Rules::ReleaseReplacedReplica,
                             &Rules::AwaitReplicas,
                             &Rules::SpreadCopies,
+                            &Rules::LendSpare,
                             &Rules::EvacuateGroups,
                             &Rules::MoveSlots,
                             &Rules::ReleaseDrainingReplica,
@@ -89,7 +91,6 @@ class Rules {
   }
 
  private:
-  bool AnyDown() const { return std::ranges::any_of(observation_.members, &Member::down); }
   static bool PrimaryLeaves(const Shard& shard) { return std::ranges::count(shard.leaving, shard.primary) != 0; }
 
   // Negative if the shard lacks staying replicas with sync-eligible. A leaving primary needs one more, as its
@@ -150,8 +151,13 @@ class Rules {
       if (EligibleSurplus(to) >= 0) continue;
       if (const auto idle = std::ranges::find_if(layout_.unplaced, IsEligible); idle != layout_.unplaced.end())
         return Replicate(**idle, to);
-      for (const Shard& from : layout_.shards) {
-        if (from.size() < to.size()) continue;
+      // The largest shard gives first, because that completes an exchange.
+      std::vector<const Shard*> donors;
+      for (const Shard& from : layout_.shards)
+        if (from.size() >= to.size() && EligibleSurplus(from) > 0) donors.push_back(&from);
+      std::ranges::stable_sort(donors, std::greater(), &Shard::size);
+      for (const Shard* donor : donors) {
+        const Shard& from = *donor;
         Members able = MovableReplicas(from);
         std::erase_if(able, [](const Member* member) { return !IsEligible(member); });
         if (able.empty()) continue;
@@ -247,6 +253,7 @@ class Rules {
   Finding ReleaseReplacedReplica() const {
     for (const Shard& shard : layout_.shards) {
       if (std::ranges::count_if(shard.staying, IsSynced) < shape_.copies()) continue;
+      if (HasStandIn(shard) && IsConfined(shard.staying, layout_.staying) && FindExchange(shard)) continue;
       for (const Member* member : shard.leaving) {
         const bool missed = IsEligible(member) && !member->report->draining && EligibleSurplus(shard) < 0;
         if (member != shard.primary && !missed && CanSpare(shard, *member)) return Release(*member);
@@ -267,28 +274,64 @@ class Rules {
   int64_t CostOfExchange(const Member& replica, const Shard& from, const Shard& to) const {
     if (from.size() > to.size()) return CostOfMove(replica, from, to);
     if (from.size() < to.size()) return 0;
+    const auto cost_with = [&](const Member* other) {
+      return Closeness(replica, to.staying, other) - Closeness(replica, from.staying) +
+             Closeness(*other, from.staying, &replica) - Closeness(*other, to.staying);
+    };
+    if (std::ranges::none_of(to.staying, [&](const Member* other) { return cost_with(other) < 0; })) return 0;
     // If no other replica may leave, EvenOutReplicas would send this one back, again and again.
     Shard grown = to;
     grown.staying.push_back(&replica);
     int64_t lowest = 0;
-    for (const Member* other : MovableReplicas(grown)) {
-      if (other == &replica) continue;
-      lowest = std::min(lowest, Closeness(replica, to.staying, other) - Closeness(replica, from.staying) +
-                                    Closeness(*other, from.staying, &replica) - Closeness(*other, to.staying));
-    }
+    for (const Member* other : MovableReplicas(grown))
+      if (other != &replica) lowest = std::min(lowest, cost_with(other));
     return lowest;
   }
 
-  // During an exchange one shard has one replica fewer, which must not stop its writes.
-  Finding SpreadCopies() const {
-    if (AnyDown() || !layout_.dissolved.empty()) return {};
-    for (const Shard& from : layout_.shards) {
-      for (const Member* replica : MovableReplicas(from)) {
-        if (Closeness(*replica, from.staying) == 0) continue;
-        for (const Shard& to : layout_.shards)
-          if (&to != &from && CostOfExchange(*replica, from, to) < 0)
-            return AfterOthersSync(from, *replica, Replicate(*replica, to, ", to spread the copies"));
+  // A replica that the shape has no place for, and that can confirm writes during an exchange.
+  static bool HasStandIn(const Shard& shard) {
+    const auto stands_in = [](const Member* member) { return IsEligible(member) && !member->report->draining; };
+    return !PrimaryLeaves(shard) && std::ranges::any_of(shard.leaving, stands_in);
+  }
+
+  // During an exchange `from` has one replica fewer, which must not stop its writes. That costs nothing if it has no
+  // slots, or a stand-in.
+  Finding FindExchange(const Shard& from) const {
+    const bool is_free = all_current_ && (from.slots() == 0 || HasStandIn(from));
+    if ((any_down_ && !is_free) || !layout_.dissolved.empty()) return {};
+    const Members movable = MovableReplicas(from);
+    for (const Member* replica : StayingReplicas(from)) {
+      const bool is_movable = std::ranges::count(movable, replica) != 0;
+      if (!is_movable && !(is_free && HasEnoughReplicasWithout(from, *replica))) continue;
+      const bool is_close = Closeness(*replica, from.staying) != 0;
+      if (!is_close && !(is_free && from.slots() == 0)) continue;
+      for (const Shard& to : layout_.shards) {
+        // SupplyEligibleReplica must find another replica to send back.
+        const bool gives_back = to.size() == from.size() && std::ranges::all_of(to.staying, IsEligible);
+        if (to.primary != from.primary && ((is_movable && is_close) || gives_back) &&
+            CostOfExchange(*replica, from, to) < 0)
+          return AfterOthersSync(from, *replica, Replicate(*replica, to, ", to spread the copies"));
       }
+    }
+    return {};
+  }
+
+  Finding SpreadCopies() const {
+    for (const Shard& from : layout_.shards)
+      if (Finding exchange = FindExchange(from)) return exchange;
+    return {};
+  }
+
+  Finding LendSpare() const {
+    for (const Shard& shard : layout_.shards) {
+      if (!shard.leaving.empty() || shard.size() < shape_.copies() || !IsConfined(shard.staying, layout_.staying))
+        continue;
+      const auto spare = std::ranges::find_if(layout_.known_spares, [&](const Member* member) {
+        return IsEligible(member) && WeakerDurability(*member, *shard.primary).empty() &&
+               HasRoomInPlaceOf(*member, *shard.primary);
+      });
+      if (spare != layout_.known_spares.end() && FindExchange({shard.primary, shard.staying, {*spare}}))
+        return Replicate(**spare, shard, ", while its shard exchanges a replica");
     }
     return {};
   }
@@ -352,7 +395,7 @@ class Rules {
 
   // A failover that does not lower the cost is still made if it does so together with a second failover.
   Finding BalancePrimaries() const {
-    if (AnyDown()) return {};
+    if (any_down_) return {};
     std::vector<std::tuple<const Shard*, const Member*, int64_t>> candidates;
     for (const Shard& shard : layout_.shards) {
       for (const Member* replica : StayingReplicas(shard)) {
@@ -410,6 +453,8 @@ class Rules {
   const Observation& observation_;
   const Shape& shape_;
   const Layout& layout_;
+  const bool any_down_ = std::ranges::any_of(observation_.members, &Member::down);
+  const bool all_current_ = AllAreCurrent(observation_);
   Members primaries_;
 };
 

@@ -50,6 +50,19 @@ class PlannerTest : public testing::Test {
     }
   }
 
+  // One letter for each node. Nodes are added as needed.
+  void SetZones(std::string_view zones) {
+    while (observation_.members.size() < zones.size()) Add(0, {});
+    for (size_t index = 0; index < zones.size(); ++index) ReportOf(index).zone = zones[index];
+  }
+
+  void ReplicateSynchronously() {
+    for (Member& member : observation_.members) {
+      member.report->durability = {.target_sync_replicas = -1, .min_sync_replicas = 1};
+      member.report->min_replicas = 1;
+    }
+  }
+
   Plan PlanFor(int shards) const { return MakePlan(observation_, {.shape = {shards, 1}}); }
 
   Observation observation_;
@@ -173,6 +186,47 @@ TEST_F(PlannerTest, ComparesNothingWithAReportThatLacksTheFields) {
   EXPECT_EQ(PlanFor(4).state, State::kWaiting);
   ReportOf(6).durability.persistence = Persistence::kAofAlways;
   EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kCopyFunctions);
+}
+
+TEST_F(PlannerTest, GivesTheThirdZoneAPlace) {
+  SetZones("abbbaaccc");
+  EXPECT_EQ(PlanFor(3).detail, "making node-6 a replica of node-2");
+  ReportOf(8).revision = 1;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+}
+
+TEST_F(PlannerTest, KeepsTheOrderOfNamesIfThatSurvives) {
+  SetZones("abcbaaccc");
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+}
+
+TEST_F(PlannerTest, GivesANodeOfAnotherDeploymentNoPlaceForItsZone) {
+  SetZones("abbbaac");
+  ReportOf(6).name = "other-6";
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+  observation_.has_join_secret = true;
+  EXPECT_EQ(PlanFor(3).step.node, IdOf(6));
+}
+
+TEST_F(PlannerTest, LendsASpareToASynchronousShardInOneZone) {
+  SetZones("abcacba");
+  ReplicateSynchronously();
+  EXPECT_EQ(PlanFor(3).detail, "making node-6 a replica of node-0, while its shard exchanges a replica");
+  observation_.members.pop_back();
+  Add(0, IdOf(0));
+  ReplicateSynchronously();
+  EXPECT_EQ(PlanFor(3).detail, "making node-3 a replica of node-1, to spread the copies");
+}
+
+TEST_F(PlannerTest, SpreadsANewShardBeforeItGetsSlots) {
+  Add(0, {});
+  Add(0, IdOf(6));
+  SetZones("abcbcaaa");
+  ReplicateSynchronously();
+  EXPECT_EQ(PlanFor(4).detail, "making node-7 a replica of node-1, to spread the copies");
+  SetZones("abcbaaaa");
+  EXPECT_EQ(PlanFor(5).state, State::kWaiting);
+  EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kMigrate);
 }
 
 TEST(NaturalOrder, ComparesNumbersByValue) {
