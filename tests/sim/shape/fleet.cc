@@ -65,6 +65,8 @@ cluster::Options Fleet::OptionsOf(int node) const {
   if (config.announces_names) options.announced.hostname = host.name;
   options.in_sync = host.in_sync;
   options.has_shape = true;
+  options.zone = host.zone;
+  options.host = host.machine;
   options.ignores_meet = config.has_secret;
   options.abstains = host.agent && host.agent->Abstains();
   options.allow_replica_migration = host.agent && !host.agent->PlacesReplicas();

@@ -39,7 +39,8 @@ struct Host {
   bool sync_eligible = true;
   int capacity_slots = 0;  // its maxmemory; 0 is no limit
   bool knows_secret = true;
-  bool exists = false;  // it has been started, and has not been removed for good
+  bool is_stranger = false;  // it belongs to another deployment
+  bool exists = false;       // it has been started, and has not been removed for good
   bool powered = true;
   Volume volume;
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 
 #include "cluster/membership/quorum.h"
@@ -65,7 +66,72 @@ bool SharesNeedlessly(const std::vector<HostList>& shards, std::string Host::* p
          std::ranges::all_of(nodes, [&](const auto& entry) { return entry.second <= shards.size(); });
 }
 
+// Whether some of these nodes could give each shard copies in two places, and be in at least `places_min` places.
+bool CouldSpread(const HostList& nodes, shape::Shape shape, std::string Host::* place, size_t places_min) {
+  std::map<std::string, int> sizes;
+  for (const Host* host : nodes)
+    if (!host->is_stranger) ++sizes[host->*place];
+  int usable = 0;
+  for (const auto& [name, size] : sizes) usable += std::min(size, shape.shards * shape.replicas);
+  return !sizes.contains("") && sizes.size() >= places_min && usable >= shape.nodes();
+}
+
+// Whether the first nodes by name are as good as any others for surviving the loss of a zone or a machine.
+bool FirstNodesSuffice(const HostList& members, shape::Shape shape) {
+  const HostList first(members.begin(), members.begin() + shape.nodes());
+  return shape.replicas == 0 || std::ranges::all_of(std::array{&Host::zone, &Host::machine}, [&](auto place) {
+           const auto is_with_first = [&](const Host* host) { return host->*place == first.front()->*place; };
+           return std::ranges::all_of(members, is_with_first) ||
+                  CouldSpread(first, shape, place, std::min<size_t>(first.size(), 3));
+         });
+}
+
+// The plan does not stop writes, weaken the durability or evict keys for a better placement. A synchronous shard needs
+// a spare to exchange its replica.
+bool MayStayUnspread(const HostList& members, shape::Shape shape) {
+  const cluster::InSyncOptions& in_sync = members.front()->in_sync;
+  const auto differs = [&](const Host* host) {
+    return !host->sync_eligible || host->capacity_slots != 0 || host->in_sync.target != in_sync.target;
+  };
+  return std::ranges::any_of(members, differs) ||
+         (in_sync.target != 0 && std::ranges::count(members, false, &Host::is_stranger) == shape.nodes());
+}
+
 }  // namespace
+
+bool CouldSurvive(const Fleet& fleet, std::string Host::* place) {
+  const HostList members = RunningMembers(fleet);
+  const shape::Shape shape = members.front()->agent->declaration().shape;
+  return fleet.config.options.spreads_voters && shape.nodes() >= 3 && CouldSpread(members, shape, place, 3);
+}
+
+std::string FlawOfSurvival(const Fleet& fleet, std::string Host::* place) {
+  const HostList members = RunningMembers(fleet);
+  for (const HostList& shard : ShardsOf(members))
+    if (std::ranges::all_of(shard, [&](const Host* host) { return host->*place == shard[0]->*place; }))
+      return fmt::format("{} has all copies of the shard of {}", shard[0]->*place, shard[0]->name);
+  for (const Host* observer : members) {
+    std::map<std::string, int> voters;
+    int all = 0;
+    for (const Host* host : members) {
+      if (!Votes(*observer->core->Find(host->volume.id.view()))) continue;
+      ++voters[host->*place];
+      ++all;
+    }
+    for (const auto& [name, count] : voters)
+      if (2 * count >= all) return fmt::format("{} has {} of {} voters", name, count, all);
+  }
+  return {};
+}
+
+bool ServesAllSlots(const Fleet& fleet) {
+  SlotSet served;
+  for (const Host* host : RunningMembers(fleet)) {
+    if (!host->core->ok() && host->core->me().slot_count > 0) return false;
+    served |= host->core->me().slots & host->volume.data;
+  }
+  return served.all();
+}
 
 std::string DifferenceFromShape(const Fleet& fleet, shape::Shape wanted) {
   const HostList members = RunningMembers(fleet);
@@ -98,8 +164,8 @@ std::string DifferenceFromShape(const Fleet& fleet, shape::Shape wanted) {
     const auto has_all = [&slots](const Host* host) { return (slots & ~host->core->me().slots).none(); };
     if (std::ranges::none_of(members, has_all)) return "slots that are used together are on several shards";
   }
-  const bool names_decide =
-      fleet.config.announces_names && fleet.config.has_secret && std::ranges::all_of(members, &Host::sync_eligible);
+  const bool names_decide = fleet.config.announces_names && fleet.config.has_secret &&
+                            std::ranges::all_of(members, &Host::sync_eligible) && FirstNodesSuffice(members, wanted);
   for (size_t i = 0; i < members.size(); ++i) {
     const cluster::NodeView& me = members[i]->core->me();
     if (std::ranges::count(placed, members[i]) != 0) continue;
@@ -117,6 +183,9 @@ std::string FlawOfPlacement(const Fleet& fleet) {
     primaries.push_back(shard[0]);
     if ((shard[0]->core->me().slots & ~shard[0]->volume.data).any()) return shard[0]->name + " lacks keys of its slots";
   }
+  if (!MayStayUnspread(RunningMembers(fleet), shards[0][0]->agent->declaration().shape))
+    for (const auto place : {&Host::zone, &Host::machine})
+      if (std::string flaw = FlawOfSurvival(fleet, place); !flaw.empty() && CouldSurvive(fleet, place)) return flaw;
   // The plan gives up a better placement if that would stop writes, weaken the durability or evict keys.
   const auto restricts = [](const Host* host) { return host->in_sync.target != 0 || host->capacity_slots != 0; };
   if (std::ranges::any_of(RunningMembers(fleet), restricts)) return {};

@@ -12,7 +12,7 @@
 namespace tessera::sim {
 namespace {
 
-constexpr int kHostsMax = 10;
+constexpr int kHostsMax = 10, kShardsDrawnMax = 4;
 constexpr int kIntruder = kHostsMax;  // has another join secret
 constexpr Millis kConvergenceMs = 150'000;
 constexpr Millis kFailoverBackOffMs = 45'000;
@@ -26,10 +26,11 @@ class ShapeRun {
     config.options.has_seeds = true;
     config.options.replica_validity_factor = 0;
     config.options.all_vote = random_.Chance(0.3);
+    config.options.spreads_voters = !config.options.all_vote && random_.Chance(0.85);
     config.announces_names = random_.Chance(0.7);
     config.has_secret = random_.Chance(0.5);
     shape_ = RandomShape();
-    const int64_t zones = random_.Below(4), machines = random_.Between(1, kHostsMax);
+    const int64_t zones = std::min<int64_t>(random_.Below(6), 3), machines = random_.Between(1, kHostsMax);
     const bool in_turn = random_.Chance(0.5);
     for (int node = 0; node <= kHostsMax; ++node) {
       Host& host = fleet_.hosts[node];
@@ -45,7 +46,10 @@ class ShapeRun {
     if (seed % 2 == 0) DrawGroups();
     description_ = fmt::format("declared shape {} x {}, {} zones, target-sync-replicas {}, min-sync-replicas {}{}{}",
                                shape_.shards, shape_.copies(), zones, in_sync_.target, in_sync_.min,
-                               config.options.all_vote ? ", all vote" : "", config.has_secret ? ", join secret" : "");
+                               config.options.all_vote         ? ", all vote"
+                               : config.options.spreads_voters ? ""
+                                                               : ", the primaries vote",
+                               config.has_secret ? ", join secret" : "");
   }
 
   const std::string& description() const { return description_; }
@@ -72,6 +76,7 @@ class ShapeRun {
     if (!reshaped_ && fleet_.grouped_slots_moved > 3 * fleet_.groups.size())
       fleet_.Violate("slots have moved back and forth");
     host(0).used_together.clear();
+    if (fleet_.violation.empty()) LosePlaceInPeace(random_.Chance(0.7) ? &Host::zone : &Host::machine);
     if (fleet_.violation.empty() && random_.Chance(0.1)) StartStranger();
     if (fleet_.violation.empty() && random_.Chance(0.3)) ChangeShapeInPeace();
     return fleet_;
@@ -80,7 +85,7 @@ class ShapeRun {
  private:
   shape::Shape RandomShape() {
     const int replicas = static_cast<int>(random_.Chance(0.6) ? 1 : random_.Below(3));
-    return {static_cast<int>(random_.Between(1, replicas == 2 ? 3 : 4)), replicas};
+    return {static_cast<int>(random_.Between(1, replicas == 2 ? 3 : kShardsDrawnMax)), replicas};
   }
 
   // In some runs the hosts differ, as when an option was set by CONFIG SET or a machine is smaller.
@@ -239,7 +244,7 @@ class ShapeRun {
 
   void RandomEvent() {
     const int node = AnyNode();
-    switch (random_.Below(11)) {
+    switch (random_.Below(12)) {
       case 0:
         return Partition(random_.Below(4 * timeout_ms_));
       case 1:
@@ -259,6 +264,10 @@ class ShapeRun {
       case 9:
         // The checks of steps apply in calm times only.
         return fleet_.Run(5 * timeout_ms_);
+      case 10:
+        for (int each = 0; each < size_; ++each)
+          if (host(each).zone == host(node).zone) Restart(each, /*loses_volume=*/false);
+        return;
       default:
         for (int each = 0; each < size_; ++each)
           if (random_.Chance(0.7)) Restart(each, /*loses_volume=*/false);
@@ -367,6 +376,44 @@ class ShapeRun {
       fleet_.Violate("a node without the secret has joined");
   }
 
+  // A zone or a machine stays away until the others serve all slots. In half of the runs the cluster is growing.
+  void LosePlaceInPeace(std::string Host::* place) {
+    if (!CouldSurvive(fleet_, place) || !FlawOfSurvival(fleet_, place).empty()) return;
+    const shape::Shape grown = {shape_.shards + 1, shape_.replicas};
+    const int size = std::max(size_, grown.nodes() + (retired_ < 0 ? 0 : 1));
+    const auto is_usual = [this](const Host& each) {
+      return each.sync_eligible && each.capacity_slots == 0 && each.in_sync.target == in_sync_.target;
+    };
+    if (size <= kHostsMax && grown.shards <= kShardsDrawnMax && std::ranges::all_of(fleet_.hosts, is_usual) &&
+        FitsIntoPlaces(grown, size, place) && random_.Chance(0.5)) {
+      ++fleet_.counters["zones or hosts lost during a growth"];
+      while (size_ < size) fleet_.Start(size_++, /*new_address=*/true);
+      host(0).agent->Declare(shape_ = grown, fleet_.now());
+      fleet_.FollowAgent(0);
+      fleet_.Run(random_.Below(4 * timeout_ms_));
+    }
+    const std::string lost = host(AnyNode()).*place;
+    ++fleet_.counters["zones or hosts lost"];
+    fleet_.Trace(0, lost + " is lost");
+    const bool power_lost = random_.Chance(0.5);
+    for (int node = 0; node < size_; ++node)
+      if (host(node).*place == lost) fleet_.Kill(node, power_lost);
+    fleet_.Run(2 * timeout_ms_);
+    if (!fleet_.RunUntil(10 * timeout_ms_, [this] { return ServesAllSlots(fleet_); }))
+      return fleet_.Violate("the cluster does not survive the loss of " + lost);
+    fleet_.Run(random_.Below(4 * timeout_ms_));
+    Heal();
+    Converge();
+  }
+
+  // Whether no place has so many of the first `size` hosts that a shard must have all its copies there.
+  bool FitsIntoPlaces(shape::Shape shape, int size, std::string Host::* place) {
+    std::map<std::string, int> nodes;
+    for (int node = 0; node < size; ++node)
+      if (node != retired_ && ++nodes[host(node).*place] > shape.shards * shape.replicas) return false;
+    return true;
+  }
+
   // A node of another deployment has the same seeds, and a name that comes first.
   void StartStranger() {
     if (fleet_.config.has_secret || !fleet_.config.announces_names || size_ == kHostsMax) return;
@@ -374,6 +421,7 @@ class ShapeRun {
     ++fleet_.counters["strangers"];
     const int node = size_++;
     host(node).name = "another-1";
+    host(node).is_stranger = true;
     fleet_.Start(node, /*new_address=*/true);
     Converge();
     const cluster::NodeView& me = host(node).core->me();
