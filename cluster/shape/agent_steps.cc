@@ -1,0 +1,119 @@
+// Checks and takes the steps that the coordinator sends to this node.
+#include <algorithm>
+#include <utility>
+
+#include "cluster/membership/quorum.h"
+#include "cluster/shape/agent.h"
+
+namespace tessera::cluster::shape {
+namespace {
+
+constexpr Millis kStepValidMs = 5000;
+// A manual failover that fails pauses writes for seconds. The retry interval doubles with each attempt, up to a limit.
+constexpr Millis kFailoverRetryMs = 10'000;
+constexpr int kFailoverRetryDoublings = 6;
+// The same for a migration that joins a group. The cluster works without it, and a large slot may never fit.
+constexpr Millis kGatheringRetryMs = 10'000;
+constexpr int kGatheringRetryDoublings = 10;
+
+// `count` of the slots, from the end that touches `neighbour` if one does. That keeps the ranges few.
+SlotSet PickSlots(const SlotSet& from, int count, const SlotSet& neighbour) {
+  std::vector<size_t> slots;
+  for (size_t slot = from._Find_first(); slot < from.size(); slot = from._Find_next(slot)) slots.push_back(slot);
+  if (!slots.empty() && slots.back() + 1 < from.size() && neighbour[slots.back() + 1]) std::ranges::reverse(slots);
+  slots.resize(std::min(slots.size(), static_cast<size_t>(std::max(count, 0))));
+  SlotSet picked;
+  for (const size_t slot : slots) picked.set(slot);
+  return picked;
+}
+
+// Takes slots of groups only if the others are too few, and then splits at most one group.
+SlotSet PickSlotsAround(const colocation::Groups& groups, const SlotSet& from, int count, const SlotSet& neighbour) {
+  SlotSet picked = PickSlots(from & ~colocation::SlotsOf(groups), count, neighbour);
+  int missing = count - static_cast<int>(picked.count());
+  for (const colocation::Group& group : groups) {
+    for (const Slot slot : group.slots) {
+      if (missing <= 0 || !from[slot]) continue;
+      picked.set(slot);
+      --missing;
+    }
+  }
+  return picked;
+}
+
+}  // namespace
+
+Agent::Outcome Agent::ExportChosen(Millis now, const std::vector<Slot>& chosen) {
+  const SlotSet& owned = core_.me().slots;
+  Outcome outcome;
+  for (const Slot slot : chosen) {
+    if (slot >= kSlotCount || !owned[slot]) return {"ERR the node does not own the slots"};
+    outcome.exports.set(slot);
+  }
+  const int failures = gathering_ && owned[gathering_->slot] ? gathering_->attempts : 0;
+  gathering_ = {chosen.front(), failures + 1,
+                now + (kGatheringRetryMs << std::min(failures, kGatheringRetryDoublings))};
+  return outcome;
+}
+
+Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effects& effects) {
+  using Kind = Step::Kind;
+  const Step& step = request.step;
+  const Millis now = local.now;
+  if (step.node != core_.self() || request.sender != Coordinator()) return {"ERR the sender is not the coordinator"};
+  Merge(request.declaration);
+  if (last_report_ != std::pair(request.sender, step.report_ms) || now - step.report_ms > kStepValidMs ||
+      request.declaration != declaration() || !PlacesReplicas())
+    return {"ERR the step is outdated"};
+  if (!core_.ok() && core_.Figures().slots_assigned == kSlotCount) return {"ERR the cluster is down for the node"};
+  if (const std::string busy = OwnReport(local).busy; !busy.empty()) return {"ERR the node " + busy};
+  if (draining_ && core_.me().is(kPrimary) && core_.me().slot_count == 0 && step.kind != Kind::kForget)
+    return {"ERR the node is drained"};
+  if (step.kind == Kind::kReplicate || step.kind == Kind::kRelease) {
+    if (local.loading) return {"ERR the node is loading data"};
+    const NodeView* primary = core_.Find(core_.me().primary.view());
+    if (primary != nullptr && primary->slot_count > 0 && !IsReachable(*primary))
+      return {"ERR the node may have the only copy of its shard"};
+  }
+  last_report_ = {};
+  const NodeView* other = core_.Find(step.other.view());
+  Outcome outcome;
+  switch (step.kind) {
+    case Kind::kReplicate:
+      return {core_.Replicate(now, step.other.view(), !local.has_keys, effects).text()};
+    case Kind::kRelease:
+      return {core_.ReplicateNobody(now, effects).text()};
+    case Kind::kFailOver:
+      next_failover_ms_ = now + (kFailoverRetryMs << std::min(failovers_tried_++, kFailoverRetryDoublings));
+      return {core_.Failover(now, FailoverMode::kPlain, effects).text()};
+    case Kind::kMigrate:
+      if (other == nullptr || other == &core_.me() || !other->is(kPrimary)) return {"ERR the target is not a primary"};
+      if (!step.chosen.empty()) return ExportChosen(now, step.chosen);
+      outcome.exports = PickSlotsAround(local.colocates ? saved_.kept.groups : colocation::Groups(), core_.me().slots,
+                                        step.slots, other->slots);
+      return outcome;
+    case Kind::kCopyFunctions:
+      if (other == nullptr || other->slot_count == 0) return {"ERR the source of the functions has no slots"};
+      outcome.functions_from = AddressOf(*other);
+      return outcome;
+    case Kind::kClaim: {
+      if (!core_.me().is(kPrimary)) return {"ERR the node is not a primary"};
+      SlotSet owned;
+      for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
+      outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects).text();
+      // A former owner that was forgotten may return, and its claim must lose against this one.
+      if (std::string unused; outcome.error.empty()) outcome.error = core_.BumpEpoch(now, unused, effects).text();
+      break;
+    }
+    case Kind::kForget:
+      if (other != nullptr && (other->slot_count > 0 || !IsDown(*other))) return {"ERR the node is still needed"};
+      outcome.error = core_.Forget(now, step.other.view(), effects).text();
+      break;
+    default:
+      return {"ERR unknown step"};
+  }
+  core_.Announce(now, effects);
+  return outcome;
+}
+
+}  // namespace tessera::cluster::shape
