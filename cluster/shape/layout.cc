@@ -119,6 +119,12 @@ Members Shard::all() const {
   return members;
 }
 
+Members StayingReplicas(const Shard& shard) {
+  Members replicas = shard.staying;
+  std::erase(replicas, shard.primary);
+  return replicas;
+}
+
 int EligibleReplicasWanted(const Report& primary, const Shape& shape) {
   const Durability& durability = primary.durability;
   return durability.synchronous() ? std::min(shape.replicas, std::max(durability.min_sync_replicas, 1)) : 0;

@@ -25,6 +25,8 @@ struct Shard {
   Members all() const;
 };
 
+Members StayingReplicas(const Shard& shard);
+
 struct Layout {
   int wanted_shards = 0;         // the declared number, as far as the nodes allow
   std::vector<Shard> shards;     // that stay, and new ones without slots; fewer than wanted if no node is idle

@@ -9,6 +9,7 @@
 #include <optional>
 #include <tuple>
 
+#include "cluster/shape/balance.h"
 #include "cluster/shape/guards.h"
 #include "cluster/shape/moves.h"
 #include "cluster/shape/survival.h"
@@ -18,12 +19,6 @@ namespace {
 
 using Kind = Step::Kind;
 using Finding = std::optional<Plan>;
-
-Members StayingReplicas(const Shard& shard) {
-  Members replicas = shard.staying;
-  std::erase(replicas, shard.primary);
-  return replicas;
-}
 
 Plan AwaitSync(const Member& member) {
   return {State::kWorking, fmt::format("waiting for {} to synchronise with its primary", member.label)};
@@ -45,11 +40,6 @@ Plan Replicate(const Member& node, const Shard& shard, std::string_view why = {}
 
 Plan Release(const Member& replica) {
   return StepFor(replica, Kind::kRelease, fmt::format("releasing the replica {}", replica.label));
-}
-
-Plan FailOver(const Member& replica, const Shard& shard, std::string_view why) {
-  return StepFor(replica, Kind::kFailOver,
-                 fmt::format("failing over from {} to {}, {}", shard.primary->label, replica.label, why));
 }
 
 // The change in cost if `replica` moves.
@@ -383,40 +373,7 @@ class Rules {
     return {};
   }
 
-  // The change in cost among `primaries` if `replica` takes over.
-  static int64_t CostOfFailover(const Member& replica, const Shard& shard, const Members& primaries) {
-    return Closeness(replica, primaries, shard.primary) - Closeness(*shard.primary, primaries);
-  }
-
-  static Plan FailOverWhenSettled(const Member& replica, const Shard& shard) {
-    if (replica.report->settled) return FailOver(replica, shard, "to balance the primaries");
-    return {State::kWorking, fmt::format("waiting for {} to settle before it takes over", replica.label)};
-  }
-
-  // A failover that does not lower the cost is still made if it does so together with a second failover.
-  Finding BalancePrimaries() const {
-    if (any_down_) return {};
-    std::vector<std::tuple<const Shard*, const Member*, int64_t>> candidates;
-    for (const Shard& shard : layout_.shards) {
-      for (const Member* replica : StayingReplicas(shard)) {
-        const Report &own = *replica->report, &primary = *shard.primary->report;
-        const bool keeps_eligible = primary.sync_eligible || !primary.durability.synchronous();
-        if (own.electable && own.volunteers && (own.zone != primary.zone || own.host != primary.host) &&
-            keeps_eligible && FailoverRefusal(shard, *replica).empty())
-          candidates.emplace_back(&shard, replica, CostOfFailover(*replica, shard, primaries_));
-      }
-    }
-    std::ranges::stable_sort(candidates, {}, [](const auto& candidate) { return std::get<int64_t>(candidate); });
-    for (const auto& [shard, replica, cost] : candidates) {
-      if (cost < 0) return FailOverWhenSettled(*replica, *shard);
-      const Members added = {replica}, removed = {shard->primary};
-      for (const auto& [next_shard, next, next_cost] : candidates)
-        if (next_shard != shard &&
-            cost + next_cost + CostOfFailover(*next, *next_shard, added) < CostOfFailover(*next, *next_shard, removed))
-          return FailOverWhenSettled(*replica, *shard);
-    }
-    return {};
-  }
+  Finding BalancePrimaries() const { return any_down_ ? Finding() : NextBalancing(layout_); }
 
   Finding AwaitNodes() const {
     const int staying = static_cast<int>(layout_.staying.size());
@@ -466,6 +423,11 @@ Plan StepFor(const Member& member, Step::Kind kind, std::string detail, const No
 
 Plan NextStep(const Observation& observation, const Shape& shape, const Layout& layout) {
   return Rules(observation, shape, layout).Apply();
+}
+
+Plan FailOver(const Member& replica, const Shard& shard, std::string_view why) {
+  return StepFor(replica, Kind::kFailOver,
+                 fmt::format("failing over from {} to {}, {}", shard.primary->label, replica.label, why));
 }
 
 }  // namespace tessera::cluster::shape

@@ -11,5 +11,6 @@ Plan NextStep(const Observation& observation, const Shape& shape, const Layout& 
 
 // For a member with a report.
 Plan StepFor(const Member& member, Step::Kind kind, std::string detail, const NodeId& other = {}, int slots = 0);
+Plan FailOver(const Member& replica, const Shard& shard, std::string_view why);
 
 }  // namespace tessera::cluster::shape
