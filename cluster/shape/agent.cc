@@ -156,6 +156,13 @@ NodeId Agent::Coordinator() const {
       ->first;
 }
 
+SlotSet Agent::UnownedSlots() const {
+  if (core_.Figures().slots_assigned == kSlotCount) return {};
+  SlotSet owned;
+  for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
+  return ~owned;
+}
+
 bool Agent::IsElectable(const Local& local) const {
   const NodeView& me = core_.me();
   if (local.now < next_failover_ms_) return false;

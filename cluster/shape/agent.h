@@ -4,7 +4,7 @@
 // A node with a shape works in rounds:
 //   1. It requests a report from every member, from the seeds if a node is missing, and from unknown nodes that called.
 //   2. It meets the unknown nodes that belong in its cluster, and runs the planner.
-//   3. If it is the coordinator, it sends the planned step to the node that has to take it.
+//   3. If it is the coordinator, it sends the planned steps to the nodes that have to take them.
 //
 // While the plan is done and nothing changes, most rounds skip step 1 and keep the reports that they have. A node whose
 // own report changes requests the others' reports, and that makes them request its report too.
@@ -127,15 +127,16 @@ class Agent {
   // Returns the addresses to which MakeRequest() must then be sent. `seeds` may be missing unless NeedsSeeds().
   std::vector<Address> BeginRound(const Local& local, std::optional<Seeds> seeds);
   Request MakeRequest() const;
-  std::optional<Order> EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects);
-  // `error` is empty if the step was taken.
-  void OnOrderAnswered(const std::string& error);
+  std::vector<Order> EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects);
+  // An error is empty if the step was taken.
+  void OnOrdersAnswered(const std::vector<std::string>& errors);
   // The pause between two rounds. Any call may shorten it.
   Millis RoundPause() const;
 
  private:
   Address AddressOf(const NodeView& node) const;
   NodeId Coordinator() const;
+  SlotSet UnownedSlots() const;
   bool IsElectable(const Local& local) const;
   Report OwnReport(const Local& local) const;
   void OnReportToCoordinator(Millis now);
@@ -144,6 +145,9 @@ class Agent {
   void KeepReports(const std::vector<Answer>& answers);
   Observation Observe(const Local& local) const;
   void UpdateGroups(Millis now, const Observation& observation);
+  // agent_steps.cc
+  std::string ClaimSlots(Millis now, const Step& step, Effects& effects);
+  std::string ForgetNodes(Millis now, const Step& step, Effects& effects);
   Outcome ExportChosen(Millis now, const std::vector<Slot>& chosen);
   // admission.cc
   bool IsMember(const NodeId& id) const;

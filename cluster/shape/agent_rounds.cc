@@ -22,10 +22,12 @@ constexpr Millis kCallerKeptMs = 5000;
 // Logs steps and lasting states, but not the short waits between steps.
 void LogChange(const Plan& before, const Plan& plan, Effects& effects) {
   if (plan.state == before.state && plan.detail == before.detail) return;
-  if (plan.state == State::kWorking && plan.step.kind == Step::Kind::kNone) return;
+  if (plan.state == State::kWorking && plan.steps.empty()) return;
   const std::string text =
       fmt::format("Cluster plan: {}{}{}", NameOf(plan.state), plan.detail.empty() ? "" : ", ", plan.detail);
   effects.emplace_back(Note{Severity::kNotice, text});
+  for (const std::string& detail : plan.further_details)
+    effects.emplace_back(Note{Severity::kNotice, fmt::format("Cluster plan: {}, {}", NameOf(plan.state), detail)});
 }
 
 }  // namespace
@@ -105,7 +107,8 @@ Observation Agent::Observe(const Local& local) const {
                              .members = {},
                              .seeds_problem = seeds_problem_,
                              .has_join_secret = local.has_join_secret,
-                             .groups = saved_.kept.groups};
+                             .groups = saved_.kept.groups,
+                             .unowned = UnownedSlots()};
   observation.members.reserve(core_.nodes().size());
   for (const auto& [id, node] : core_.nodes()) {
     if (node.is(kHandshake)) continue;
@@ -148,9 +151,9 @@ void Agent::UpdateGroups(Millis now, const Observation& observation) {
   hurried_ |= saved_.kept.groups != observation.groups;
 }
 
-std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
+std::vector<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
   if (!keeps_reports_) KeepReports(answers);
-  if (!active()) return std::nullopt;
+  if (!active()) return {};
   if (core_.me().is(kPrimary)) next_failover_ms_ = failovers_tried_ = 0;
   if (!IsElectable(local)) {
     electable_since_ms_ = 0;
@@ -168,29 +171,34 @@ std::optional<Order> Agent::EndRound(const Local& local, const std::vector<Answe
   const Observation observation = Observe(local);
   UpdateGroups(local.now, observation);
   const Plan before = std::exchange(plan_, MakePlan(observation, declaration()));
-  if (plan_.step.kind != Step::Kind::kNone && !failure_.empty())
-    plan_.detail += fmt::format(" (the last step failed: {})", failure_);
+  if (!plan_.steps.empty() && !failure_.empty()) plan_.detail += fmt::format(" (the last step failed: {})", failure_);
   const auto& members = observation.members;
   own_role_ = plan_.roles[static_cast<size_t>(std::ranges::find(members, core_.self(), &Member::id) - members.begin())];
   const bool coordinates = Coordinator() == core_.self();
   if (coordinates) OnReportToCoordinator(local.now);
-  if (coordinates && (plan_.state == State::kDone || plan_.step.kind != Step::Kind::kNone))
+  if (coordinates && (plan_.state == State::kDone || !plan_.steps.empty()))
     saved_.declaration.version = std::max(declaration().version, kConfirmedVersion);
   if (coordinates) LogChange(before, plan_, effects);
-  if (!coordinates || plan_.step.kind == Step::Kind::kNone) {
+  if (!coordinates || plan_.steps.empty()) {
     failure_.clear();
-    return std::nullopt;
+    return {};
   }
   // A report from before the declaration may lack an option that was set in preparation for it.
-  if (declaration().shape != shape_of_round_) return std::nullopt;
-  Order order = {AddressOf(*core_.Find(plan_.step.node.view())), MakeRequest()};
-  order.request.step = plan_.step;
-  return order;
+  if (declaration().shape != shape_of_round_) return {};
+  std::vector<Order> orders;
+  for (const Step& step : plan_.steps) {
+    orders.push_back({AddressOf(*core_.Find(step.node.view())), MakeRequest()});
+    orders.back().request.step = step;
+  }
+  return orders;
 }
 
-void Agent::OnOrderAnswered(const std::string& error) {
-  failure_ = error;
-  hurried_ |= error.empty();
+void Agent::OnOrdersAnswered(const std::vector<std::string>& errors) {
+  failure_.clear();
+  for (const std::string& error : errors) {
+    if (failure_.empty()) failure_ = error;
+    hurried_ |= error.empty();
+  }
 }
 
 Millis Agent::RoundPause() const {

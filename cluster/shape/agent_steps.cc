@@ -43,6 +43,36 @@ SlotSet PickSlotsAround(const colocation::Groups& groups, const SlotSet& from, i
 
 }  // namespace
 
+std::string Agent::ClaimSlots(Millis now, const Step& step, Effects& effects) {
+  if (!core_.me().is(kPrimary)) return "ERR the node is not a primary";
+  SlotSet slots = step.chosen.empty() ? PickSlots(UnownedSlots(), step.slots, {}) : SlotSet();
+  for (const Slot slot : step.chosen) {
+    if (slot >= kSlotCount) return "ERR invalid slot";
+    slots.set(slot);
+  }
+  Error error = core_.AddSlots(now, slots, effects);
+  // A former owner that was forgotten may return, and its claim must lose against this one.
+  if (std::string unused; !error) error = core_.BumpEpoch(now, unused, effects);
+  core_.Announce(now, effects);
+  return error.text();
+}
+
+std::string Agent::ForgetNodes(Millis now, const Step& step, Effects& effects) {
+  std::vector<NodeId> ids = step.further;
+  ids.push_back(step.other);
+  std::string failure;
+  for (const NodeId& id : ids) {
+    const NodeView* node = core_.Find(id.view());
+    if (node != nullptr && (node->slot_count > 0 || !IsDown(*node))) {
+      failure = "ERR the node is still needed";
+    } else if (const Error error = core_.Forget(now, id.view(), effects)) {
+      failure = error.text();
+    }
+  }
+  core_.Announce(now, effects);
+  return failure;
+}
+
 Agent::Outcome Agent::ExportChosen(Millis now, const std::vector<Slot>& chosen) {
   const SlotSet& owned = core_.me().slots;
   Outcome outcome;
@@ -96,24 +126,13 @@ Agent::Outcome Agent::TakeStep(const Local& local, const Request& request, Effec
       if (other == nullptr || other->slot_count == 0) return {"ERR the source of the functions has no slots"};
       outcome.functions_from = AddressOf(*other);
       return outcome;
-    case Kind::kClaim: {
-      if (!core_.me().is(kPrimary)) return {"ERR the node is not a primary"};
-      SlotSet owned;
-      for (const auto& [id, node] : core_.nodes()) owned |= node.slots;
-      outcome.error = core_.AddSlots(now, PickSlots(~owned, step.slots, {}), effects).text();
-      // A former owner that was forgotten may return, and its claim must lose against this one.
-      if (std::string unused; outcome.error.empty()) outcome.error = core_.BumpEpoch(now, unused, effects).text();
-      break;
-    }
+    case Kind::kClaim:
+      return {ClaimSlots(now, step, effects)};
     case Kind::kForget:
-      if (other != nullptr && (other->slot_count > 0 || !IsDown(*other))) return {"ERR the node is still needed"};
-      outcome.error = core_.Forget(now, step.other.view(), effects).text();
-      break;
+      return {ForgetNodes(now, step, effects)};
     default:
       return {"ERR unknown step"};
   }
-  core_.Announce(now, effects);
-  return outcome;
 }
 
 }  // namespace tessera::cluster::shape

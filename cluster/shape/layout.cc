@@ -7,13 +7,13 @@
 #include <set>
 #include <tuple>
 
+#include "cluster/shape/crowd.h"
 #include "cluster/shape/guards.h"
 #include "cluster/shape/survival.h"
 
 namespace tessera::cluster::shape {
 namespace {
 
-constexpr int64_t kSameZoneCost = 1 << 20;
 // With fewer primaries, no majority is left when one of them fails.
 constexpr int kShardsForFailover = 3;
 
@@ -97,21 +97,27 @@ int CountWantedShards(const Observation& observation, const Shape& shape, int st
 // Prefers a node that may get slots, then one that an earlier plan has given replicas, then one that is far from the
 // other primaries.
 void AddShards(Layout& layout, std::vector<Shard>& empty) {
-  Members primaries;
-  for (const Shard& shard : layout.shards) primaries.push_back(shard.primary);
+  Crowd primaries;
+  for (const Shard& shard : layout.shards) primaries.Add(*shard.primary);
   while (static_cast<int>(layout.shards.size()) < layout.wanted_shards && !empty.empty()) {
     const auto best = std::ranges::min_element(empty, {}, [&](const Shard& shard) {
       const Member& node = *shard.primary;
-      const bool weaker = !primaries.empty() && !WeakerDurability(node, *primaries.front()).empty();
-      return std::tuple(weaker, -shard.size(), !IsEligible(&node), Closeness(node, primaries));
+      const bool weaker = !layout.shards.empty() && !WeakerDurability(node, *layout.shards.front().primary).empty();
+      return std::tuple(weaker, -shard.size(), !IsEligible(&node), primaries.ClosenessOfOutsider(node));
     });
-    primaries.push_back(best->primary);
+    primaries.Add(*best->primary);
     layout.shards.push_back(std::move(*best));
     empty.erase(best);
   }
 }
 
 }  // namespace
+
+std::set<NodeId> IdsOf(const Observation& observation) {
+  std::set<NodeId> ids;
+  for (const Member& member : observation.members) ids.insert(ids.end(), member.id);
+  return ids;
+}
 
 Members Shard::all() const {
   Members members = staying;
@@ -144,14 +150,15 @@ bool NaturallyBefore(std::string_view a, std::string_view b) {
   return !b.empty();
 }
 
+int64_t Closeness(const Member& node, const Member& other) {
+  const Report &a = *node.report, &b = *other.report;
+  return (!a.zone.empty() && a.zone == b.zone ? kSameZoneCost : 0) + (!a.host.empty() && a.host == b.host ? 1 : 0);
+}
+
 int64_t Closeness(const Member& node, const Members& group, const Member* except) {
-  const Report& own = *node.report;
   int64_t cost = 0;
-  for (const Member* member : group) {
-    if (member == &node || member == except) continue;
-    if (!own.zone.empty() && member->report->zone == own.zone) cost += kSameZoneCost;
-    if (!own.host.empty() && member->report->host == own.host) ++cost;
-  }
+  for (const Member* member : group)
+    if (member != &node && member != except) cost += Closeness(node, *member);
   return cost;
 }
 

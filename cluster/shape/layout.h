@@ -1,6 +1,7 @@
 // Which nodes and which shards the declared shape keeps. Private to the planner.
 #pragma once
 
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -10,9 +11,12 @@
 namespace tessera::cluster::shape {
 
 inline constexpr int kSlotsAtOnce = 256;  // in one migration
+inline constexpr int64_t kSameZoneCost = 1 << 20;
 
 // Members that have a report.
 using Members = std::vector<const Member*>;
+
+std::set<NodeId> IdsOf(const Observation& observation);
 
 struct Shard {
   const Member* primary = nullptr;
@@ -49,6 +53,7 @@ std::string ShrinkRefusal(const Layout& layout);
 
 // The cost of a node's closeness to the others in `group`. One shared zone outweighs any number of shared hosts.
 int64_t Closeness(const Member& node, const Members& group, const Member* except = nullptr);
+int64_t Closeness(const Member& node, const Member& other);
 
 // Compares runs of digits as numbers, so that "node-9" comes before "node-10".
 bool NaturallyBefore(std::string_view a, std::string_view b);

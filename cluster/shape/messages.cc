@@ -96,6 +96,7 @@ void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
   visit("step-slots", request.step.slots);
   visit("step-report-time", request.step.report_ms);
   visit("step-chosen", request.step.chosen);
+  visit("step-further", request.step.further);
 }
 
 void VisitFields(MaybeConst<SavedState> auto& state, auto& visit) {

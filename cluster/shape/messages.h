@@ -67,7 +67,8 @@ struct Durability {
 inline constexpr std::string_view kComparesWithReplicas = "has restarted, and compares its data with its replicas";
 
 // A report of revision 0 comes from Tessera 0.1. It lacks the fields from `durability` on. Revision 1 comes from
-// Tessera 0.2 to 0.4, whose planners choose the spares by their names alone.
+// Tessera 0.2 to 0.4, whose planners choose the spares by their names alone. Their nodes ignore Step::further, and
+// Step::chosen in a claim.
 inline constexpr int kReportRevision = 2;
 
 // A node's report about itself.
@@ -134,7 +135,7 @@ struct Step {
     kFailOver = 3,       // take over from the primary
     kClaim = 4,          // take `slots` slots that have no owner
     kMigrate = 5,        // move `slots` slots to `other`
-    kForget = 6,         // forget `other`
+    kForget = 6,         // forget `other` and `further`
     kCopyFunctions = 7,  // replace the function libraries by those of `other`
   };
   Kind kind = Kind::kNone;
@@ -142,7 +143,8 @@ struct Step {
   NodeId other = {};
   int slots = 0;
   Millis report_ms = 0;           // Report::time_ms of that node, when the step was planned
-  std::vector<Slot> chosen = {};  // for kMigrate; if there are none, the node chooses the slots
+  std::vector<Slot> chosen = {};  // for kClaim and kMigrate; if there are none, the node chooses the slots
+  std::vector<NodeId> further = {};
 
   bool operator==(const Step&) const = default;
 };

@@ -56,6 +56,28 @@ Plan Claim(const Layout& layout, const Shard& to, int count, int unowned) {
                  count);
 }
 
+// Every claim names its slots, so that the claims cannot overlap. An older node would choose its own, and goes alone.
+std::optional<Plan> ClaimUnowned(const Observation& observation, const Layout& layout,
+                                 const std::vector<int>& surpluses) {
+  const SlotSet& slots = observation.unowned;
+  const int unowned = static_cast<int>(slots.count());
+  const bool together = AllAreCurrent(observation);
+  std::optional<Plan> plan;
+  size_t next = slots._Find_first();
+  for (size_t needy = 0; needy < surpluses.size() && next < slots.size(); ++needy) {
+    std::vector<Slot> chosen;
+    for (; std::ssize(chosen) < -surpluses[needy] && next < slots.size(); next = slots._Find_next(next))
+      chosen.push_back(static_cast<Slot>(next));
+    if (chosen.empty()) continue;
+    Plan claim = Claim(layout, layout.shards[needy], static_cast<int>(chosen.size()), unowned);
+    if (!together) return claim;
+    if (!claim.steps.empty() && claim.steps.front().kind == Step::Kind::kClaim)
+      claim.steps.front().chosen = std::move(chosen);
+    AddStep(plan, std::move(claim));
+  }
+  return plan;
+}
+
 uint64_t AverageSlotBytes(const Shard& shard) {
   return shard.primary->report->data_bytes / static_cast<uint64_t>(shard.slots()) + 1;
 }
@@ -110,7 +132,7 @@ std::optional<Plan> MigrateForGroup(const Shard& from, const Shard& to, const st
                       fmt::format("moving {} slots from {} to {}, to join slots that are used together", slots.size(),
                                   from.primary->label, to.primary->label),
                       to.primary->id, static_cast<int>(slots.size()));
-  plan.step.chosen = slots;
+  plan.steps.front().chosen = slots;
   return plan;
 }
 
@@ -120,26 +142,30 @@ std::optional<Plan> NextMove(const Observation& observation, const Shape& shape,
   const std::vector<Shard>& shards = layout.shards;
   if (shards.empty()) return std::nullopt;
   const std::vector<int> surpluses = Surpluses(shards);
-  int unowned = kSlotCount;
-  for (const Member& member : observation.members) unowned -= member.slots;
+  if (observation.unowned.any()) return ClaimUnowned(observation, layout, surpluses);
   const int tolerance = std::max(1, kSlotCount / static_cast<int>(shards.size()) / kBalanceTolerance);
   const bool balanced = std::ranges::all_of(surpluses, [&](int surplus) { return std::abs(surplus) <= tolerance; });
   const bool dissolves = !layout.dissolved.empty();
-  if (balanced && unowned == 0 && !dissolves) return std::nullopt;
+  if (balanced && !dissolves) return std::nullopt;
 
-  const auto rich =
-      static_cast<size_t>(std::ranges::find_if(surpluses, [](int surplus) { return surplus > 0; }) - surpluses.begin());
-  std::optional<Plan> obstacle;
-  for (size_t needy = 0; needy < shards.size(); ++needy) {
+  std::vector<std::pair<const Shard*, int>> sources;  // and how many slots they give
+  for (const Shard& shard : layout.dissolved) sources.emplace_back(&shard, shard.slots());
+  for (size_t rich = 0; rich < shards.size() && !dissolves; ++rich)
+    if (surpluses[rich] > 0) sources.emplace_back(&shards[rich], surpluses[rich]);
+  sources.resize(std::min(sources.size(), kEpochsAtOnce));
+
+  // A shard is in one migration at a time, so each guard sees all the data that its target will get.
+  std::optional<Plan> moves, obstacle;
+  auto source = sources.begin();
+  for (size_t needy = 0; needy < shards.size() && source != sources.end(); ++needy) {
     const int lack = -surpluses[needy];
     if (lack <= 0) continue;
-    if (unowned > 0) return Claim(layout, shards[needy], std::min(unowned, lack), unowned);
-    const Shard& from = dissolves ? layout.dissolved.front() : shards[rich];
-    Plan plan = Migrate(from, shards[needy], std::min(dissolves ? from.slots() : surpluses[rich], lack), shape);
+    Plan plan = Migrate(*source->first, shards[needy], std::min(source->second, lack), shape);
     if (!dissolves) plan = AwaitSpread(observation, shape, layout, shards[needy]).value_or(plan);
-    if (plan.state != State::kWaiting) return plan;
-    if (!obstacle) obstacle = std::move(plan);
+    if (!plan.steps.empty()) ++source;
+    AddStep(plan.state == State::kWaiting ? obstacle : moves, std::move(plan));
   }
+  if (moves) return moves;
   if (std::optional<Plan> plan = dissolves ? FreeNodesForRepair(layout, shape) : std::nullopt) return plan;
   return obstacle;
 }

@@ -1,4 +1,4 @@
-// Chooses the next step that gives slots to a shard. Private to the planner.
+// Chooses the next steps that give slots to shards. Private to the planner.
 #pragma once
 
 #include <optional>

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
 #include "cluster/shape/layout.h"
 #include "cluster/shape/steps.h"
@@ -60,11 +61,12 @@ std::optional<Plan> FindUnsettledNode(const Observation& observation) {
   for (const Member& member : observation.members)
     if (member.report && !member.report->busy.empty())
       return Plan{State::kWorking, fmt::format("{} {}", member.label, member.report->busy)};
+  const std::set<NodeId> ids = IdsOf(observation);
   for (const Member& member : observation.members) {
     if (!member.report) continue;
     const Report& report = *member.report;
     // A replica cannot forget its primary. If the others have forgotten that node, the plan releases the replica.
-    const bool follows_member = std::ranges::count(observation.members, report.primary, &Member::id) != 0;
+    const bool follows_member = ids.contains(report.primary);
     if (report.members != own.members || report.owners != own.owners || report.coordinator != own.coordinator ||
         report.slots != member.slots || (follows_member && report.primary != member.primary))
       return Plan{State::kWorking,
@@ -174,6 +176,7 @@ Plan MakePlan(const Observation& observation, const Declaration& declaration) {
                                          "min-replicas-to-write requires {} to accept writes",
                                          declaration.shape.replicas, shape.replicas)};
 
+  if (plan.steps.size() > 1) plan.detail += fmt::format(", and {} more", plan.steps.size() - 1);
   if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;
   if (declaration.paused) plan = {State::kPaused, std::move(plan.detail)};
   plan.roles = AssignRoles(observation, shape, layout);

@@ -1,4 +1,4 @@
-// The planner: a pure function from the observed cluster and the declared shape to the next step. It remembers nothing
+// The planner: a pure function from the observed cluster and the declared shape to the next steps. It remembers nothing
 // between calls, so any node can go on where another one stopped.
 #pragma once
 
@@ -34,6 +34,7 @@ struct Observation {
   std::string seeds_problem;
   bool has_join_secret = false;    // so every member belongs to this deployment
   colocation::Groups groups = {};  // of slots that belong on one shard
+  SlotSet unowned = {};            // as the cluster bus shows it
 };
 
 // Whether every reachable node has cluster-colocate-slots on. Any other node might split the groups again.
@@ -49,9 +50,11 @@ std::string_view NameOf(Role role);
 
 struct Plan {
   State state = State::kOff;
-  std::string detail = {};  // the step, or what the plan waits for
-  Step step = {};
-  std::vector<Role> roles = {};  // in the order of the members
+  std::string detail = {};  // the first step, or what the plan waits for
+  // For different nodes. Each is safe whichever of the others are taken, and in any order.
+  std::vector<Step> steps = {};
+  std::vector<std::string> further_details = {};  // of the steps after the first
+  std::vector<Role> roles = {};                   // in the order of the members
 };
 
 Plan MakePlan(const Observation& observation, const Declaration& declaration);

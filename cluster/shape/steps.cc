@@ -1,5 +1,6 @@
 // Each rule finds one kind of difference between the layout and the cluster. The first rule that finds one decides.
 // Rules that add copies come before those that move slots, and those before the rules that take copies away.
+// A rule may return several steps, if each is for another shard or for a node without data.
 #include "cluster/shape/steps.h"
 
 #include <fmt/format.h>
@@ -7,9 +8,12 @@
 #include <algorithm>
 #include <functional>
 #include <optional>
+#include <set>
 #include <tuple>
 
+#include "cluster/base/invariant.h"
 #include "cluster/shape/balance.h"
+#include "cluster/shape/crowd.h"
 #include "cluster/shape/guards.h"
 #include "cluster/shape/moves.h"
 #include "cluster/shape/survival.h"
@@ -42,9 +46,24 @@ Plan Release(const Member& replica) {
   return StepFor(replica, Kind::kRelease, fmt::format("releasing the replica {}", replica.label));
 }
 
+Plan Forget(const Member& node, std::string_view action, const std::vector<NodeId>& ids) {
+  Plan plan = StepFor(node, Kind::kForget, fmt::format("{} {}", action, ids.front().view()), ids.front());
+  plan.steps.front().further.assign(ids.begin() + 1, ids.end());
+  if (ids.size() > 1) plan.detail += fmt::format(" and {} others", ids.size() - 1);
+  return plan;
+}
+
 // The change in cost if `replica` moves.
 int64_t CostOfMove(const Member& replica, const Shard& from, const Shard& to) {
   return Closeness(replica, to.staying) - Closeness(replica, from.staying);
+}
+
+// As std::ranges::min_element, but it computes each rank once.
+template <typename T>
+auto LowestBy(std::vector<T>& items, const auto& rank_of) {
+  std::vector<decltype(rank_of(items.front()))> ranks;
+  for (const T& item : items) ranks.push_back(rank_of(item));
+  return items.begin() + (std::ranges::min_element(ranks) - ranks.begin());
 }
 
 class Rules {
@@ -55,15 +74,16 @@ class Rules {
   }
 
   Plan Apply() const {
-    for (const auto rule : {&Rules::ReleaseStray,
+    for (const auto rule : {&Rules::ReleaseStrays,
                             &Rules::FreeNodeForNewShard,
-                            &Rules::PlaceIdleNode,
-                            &Rules::ForgetDeadNode,
+                            &Rules::PlaceIdleNodes,
+                            &Rules::ForgetDeadNodes,
+                            &Rules::SpreadForgetting,
                             &Rules::SupplyEligibleReplica,
                             &Rules::EvenOutReplicas,
                             &Rules::RepairWithSpare,
-                            &Rules::ReplaceLeavingPrimary,
-                            &Rules::ReleaseReplacedReplica,
+                            &Rules::ReplaceLeavingPrimaries,
+                            &Rules::ReleaseReplacedReplicas,
                             &Rules::AwaitReplicas,
                             &Rules::SpreadCopies,
                             &Rules::LendSpare,
@@ -101,7 +121,11 @@ class Rules {
     return replicas;
   }
 
-  Finding ReleaseStray() const { return layout_.strays.empty() ? Finding() : Release(*layout_.strays.front()); }
+  Finding ReleaseStrays() const {
+    Finding plan;
+    for (const Member* stray : layout_.strays) AddStep(plan, Release(*stray));
+    return plan;
+  }
 
   Finding FreeNodeForNewShard() const {
     if (static_cast<int>(layout_.shards.size()) >= layout_.wanted_shards) return {};
@@ -116,23 +140,38 @@ class Rules {
     return {};
   }
 
-  Finding PlaceIdleNode() const {
-    const Members& idle = layout_.unplaced;
-    if (idle.empty() || layout_.shards.empty()) return {};
-    // The shard that is hardest to serve chooses first, and takes the node that is hardest to place.
-    const Shard& shard = *std::ranges::min_element(layout_.shards, {}, [&](const Shard& candidate) {
-      return std::tuple(candidate.size(), candidate.slots() == 0, -Closeness(*candidate.primary, idle));
-    });
-    if (shard.size() >= shape_.copies()) return {};
-    Members competitors = idle;
-    for (const Shard& other : layout_.shards)
-      if (other.size() < shape_.copies()) competitors.push_back(other.primary);
-    const Member* node = std::ranges::min(idle, {}, [&](const Member* member) {
-      const bool useless = EligibleSurplus(shard) < 0 && !IsEligible(member);
-      const bool weaker = !WeakerDurability(*member, *shard.primary).empty();
-      return std::tuple(useless, weaker, Closeness(*member, shard.staying), -Closeness(*member, competitors));
-    });
-    return Replicate(*node, shard);
+  // The shard that is hardest to serve chooses first, and takes the node that is hardest to place.
+  Finding PlaceIdleNodes() const {
+    Members idle = layout_.unplaced;
+    Crowd idle_crowd(idle), competitors(idle);
+    std::vector<Shard> incomplete;
+    for (const Shard& shard : layout_.shards) {
+      if (shard.size() >= shape_.copies()) continue;
+      incomplete.push_back(shard);
+      competitors.Add(*shard.primary);
+    }
+    Finding plan;
+    while (!idle.empty() && !incomplete.empty()) {
+      const auto shard = LowestBy(incomplete, [&](const Shard& candidate) {
+        return std::tuple(candidate.size(), candidate.slots() == 0,
+                          -idle_crowd.ClosenessOfOutsider(*candidate.primary));
+      });
+      const bool needs_eligible = EligibleSurplus(*shard) < 0;
+      const auto node = LowestBy(idle, [&](const Member* member) {
+        const bool weaker = !WeakerDurability(*member, *shard->primary).empty();
+        return std::tuple(needs_eligible && !IsEligible(member), weaker, Closeness(*member, shard->staying),
+                          -competitors.ClosenessOfMember(*member));
+      });
+      AddStep(plan, Replicate(**node, *shard));
+      shard->staying.push_back(*node);
+      idle_crowd.Remove(**node);
+      competitors.Remove(**node);
+      idle.erase(node);
+      if (shard->size() < shape_.copies()) continue;
+      competitors.Remove(*shard->primary);
+      incomplete.erase(shard);
+    }
+    return plan;
   }
 
   // The shard may have too many replicas afterwards. EvenOutReplicas then moves one without sync-eligible away.
@@ -183,28 +222,31 @@ class Rules {
 
   // Every slot has a live owner here, or the planner would not have come this far. A dead node is not forgotten while
   // its shard lacks a copy.
-  Finding ForgetDeadNode() const {
-    const std::vector<Member>& members = observation_.members;
-    const Member& observer = *std::ranges::find(members, observation_.observer, &Member::id);
-    for (const Member& member : members) {
-      const auto misses_it = [&](const Shard& shard) {
-        return shard.primary->shard == member.shard && std::ranges::count_if(shard.staying, IsSynced) < shape_.copies();
-      };
-      const bool missed =
-          std::ranges::any_of(layout_.shards, misses_it) || std::ranges::any_of(layout_.dissolved, misses_it);
-      if (member.down && (member.replaced || !missed))
-        return StepFor(observer, Kind::kForget, fmt::format("forgetting the dead node {}", member.id.view()),
-                       member.id);
-    }
-    // A member that was down when the others forgot a node still has to forget it.
-    for (const Member& member : members) {
+  Finding ForgetDeadNodes() const {
+    std::set<NodeId> incomplete;
+    for (const auto* shards : {&layout_.shards, &layout_.dissolved})
+      for (const Shard& shard : *shards)
+        if (std::ranges::count_if(shard.staying, IsSynced) < shape_.copies()) incomplete.insert(shard.primary->shard);
+    std::vector<NodeId> dead;
+    for (const Member& member : observation_.members)
+      if (member.down && (member.replaced || !incomplete.contains(member.shard))) dead.push_back(member.id);
+    if (dead.empty()) return {};
+    const Member& observer = *std::ranges::find(observation_.members, observation_.observer, &Member::id);
+    return Forget(observer, "forgetting the dead node", dead);
+  }
+
+  // A member that was down when the others forgot a node still has to forget it.
+  Finding SpreadForgetting() const {
+    const std::set<NodeId> ids = IdsOf(observation_);
+    Finding plan;
+    for (const Member& member : observation_.members) {
       if (!member.report) continue;
-      for (const NodeId& id : member.report->unreachable)
-        if (std::ranges::count(members, id, &Member::id) == 0)
-          return StepFor(member, Kind::kForget, fmt::format("making {} forget the node {}", member.label, id.view()),
-                         id);
+      std::vector<NodeId> forgotten = member.report->unreachable;
+      std::erase_if(forgotten, [&ids](const NodeId& id) { return ids.contains(id); });
+      if (!forgotten.empty())
+        AddStep(plan, Forget(member, fmt::format("making {} forget the node", member.label), forgotten));
     }
-    return {};
+    return plan;
   }
 
   Finding EvenOutReplicas() const {
@@ -225,31 +267,35 @@ class Rules {
     return best;
   }
 
-  Finding ReplaceLeavingPrimary() const {
+  Finding ReplaceLeavingPrimaries() const {
+    Finding plan;
     for (const Shard& shard : layout_.shards) {
       Members able = shard.staying;
-      if (!PrimaryLeaves(shard)) continue;
+      if (!PrimaryLeaves(shard) || CountSteps(plan) == kEpochsAtOnce) continue;
       std::erase_if(able, [&](const Member* member) {
         return !member->report->electable || !FailoverRefusal(shard, *member).empty();
       });
       if (able.empty()) continue;
       const Member* successor = std::ranges::min(
           able, {}, [&](const Member* member) { return Closeness(*member, primaries_, shard.primary); });
-      return FailOver(*successor, shard, "because it leaves its shard");
+      AddStep(plan, FailOver(*successor, shard, "because it leaves its shard"));
     }
-    return {};
+    return plan;
   }
 
-  Finding ReleaseReplacedReplica() const {
+  Finding ReleaseReplacedReplicas() const {
+    Finding plan;
     for (const Shard& shard : layout_.shards) {
       if (std::ranges::count_if(shard.staying, IsSynced) < shape_.copies()) continue;
       if (HasStandIn(shard) && IsConfined(shard.staying, layout_.staying) && FindExchange(shard)) continue;
       for (const Member* member : shard.leaving) {
         const bool missed = IsEligible(member) && !member->report->draining && EligibleSurplus(shard) < 0;
-        if (member != shard.primary && !missed && CanSpare(shard, *member)) return Release(*member);
+        if (member == shard.primary || missed || !CanSpare(shard, *member)) continue;
+        AddStep(plan, Release(*member));
+        break;
       }
     }
-    return {};
+    return plan;
   }
 
   Finding AwaitReplicas() const {
@@ -418,7 +464,18 @@ class Rules {
 }  // namespace
 
 Plan StepFor(const Member& member, Step::Kind kind, std::string detail, const NodeId& other, int slots) {
-  return {State::kWorking, std::move(detail), {kind, member.id, other, slots, member.report->time_ms}};
+  return {State::kWorking, std::move(detail), {Step{kind, member.id, other, slots, member.report->time_ms}}};
+}
+
+void AddStep(std::optional<Plan>& plan, Plan next) {
+  if (!plan || (plan->steps.empty() && !next.steps.empty())) {
+    plan = std::move(next);
+  } else if (!next.steps.empty()) {
+    // A report allows one step.
+    CLUSTER_INVARIANT(next.steps.size() == 1 && std::ranges::count(plan->steps, next.steps[0].node, &Step::node) == 0);
+    plan->steps.push_back(std::move(next.steps.front()));
+    plan->further_details.push_back(std::move(next.detail));
+  }
 }
 
 Plan NextStep(const Observation& observation, const Shape& shape, const Layout& layout) {

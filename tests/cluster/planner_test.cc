@@ -3,6 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <ranges>
+
 #include "cluster/shape/layout.h"
 
 namespace tessera::cluster::shape {
@@ -65,6 +68,12 @@ class PlannerTest : public testing::Test {
 
   Plan PlanFor(int shards) const { return MakePlan(observation_, {.shape = {shards, 1}}); }
 
+  Step OnlyStepFor(int shards) const {
+    const Plan plan = PlanFor(shards);
+    EXPECT_LE(plan.steps.size(), 1u);
+    return plan.steps.empty() ? Step() : plan.steps.front();
+  }
+
   Observation observation_;
 };
 
@@ -79,7 +88,7 @@ TEST_F(PlannerTest, ToleratesASmallImbalance) {
 
 TEST_F(PlannerTest, GathersAGroupIfAllNodesAgree) {
   AddGroup({1, 6000, 6001});
-  EXPECT_EQ(PlanFor(3).step, (Step{Step::Kind::kMigrate, IdOf(0), IdOf(1), 1, 0, {1}}));
+  EXPECT_EQ(OnlyStepFor(3), (Step{Step::Kind::kMigrate, IdOf(0), IdOf(1), 1, 0, {1}}));
   ReportOf(5).colocates = false;
   EXPECT_EQ(PlanFor(3).state, State::kDone);
 }
@@ -96,20 +105,20 @@ TEST_F(PlannerTest, DoesNotWaitForAGroup) {
 TEST_F(PlannerTest, ADissolvedShardPassesOnItsGroupsFirst) {
   for (const Slot first : {0, 5461, 10923}) AddGroup({first, static_cast<Slot>(first + 5000)});
   EXPECT_EQ(PlanFor(3).state, State::kDone);
-  EXPECT_EQ(PlanFor(2).step.chosen.size(), 2u);
+  EXPECT_EQ(OnlyStepFor(2).chosen.size(), 2u);
 }
 
 TEST_F(PlannerTest, MovesFewerSlotsAtOnceIfTheyAreLarge) {
   for (size_t primary = 0; primary < 3; ++primary) ReportOf(primary).data_bytes = uint64_t{5461} << 24;
-  EXPECT_EQ(PlanFor(2).step.kind, Step::Kind::kMigrate);
-  EXPECT_LE(PlanFor(2).step.slots, 4);
+  EXPECT_EQ(OnlyStepFor(2).kind, Step::Kind::kMigrate);
+  EXPECT_LE(OnlyStepFor(2).slots, 4);
 }
 
 TEST_F(PlannerTest, KeepsADeadReplicaWhileItsShardMissesIt) {
   Fail(4);
   EXPECT_EQ(PlanFor(3).state, State::kWaiting);
   observation_.members[4].replaced = true;
-  EXPECT_EQ(PlanFor(3).step, (Step{Step::Kind::kForget, IdOf(0), IdOf(4)}));
+  EXPECT_EQ(OnlyStepFor(3), (Step{Step::Kind::kForget, IdOf(0), IdOf(4)}));
 }
 
 TEST_F(PlannerTest, ForgetsNoNodeOfADeadShard) {
@@ -119,15 +128,15 @@ TEST_F(PlannerTest, ForgetsNoNodeOfADeadShard) {
   }
   Add(0, {});
   EXPECT_EQ(PlanFor(3).state, State::kWaiting);
-  EXPECT_EQ(PlanFor(3).step, Step());
+  EXPECT_EQ(OnlyStepFor(3), Step());
 }
 
 TEST_F(PlannerTest, TakesNoStepInAMinority) {
   for (const size_t index : {3, 4, 5}) Fail(index);
   Add(0, {});
-  EXPECT_EQ(PlanFor(3).step.kind, Step::Kind::kReplicate);
+  EXPECT_EQ(OnlyStepFor(3).kind, Step::Kind::kReplicate);
   ReportOf(0).serves = false;
-  EXPECT_EQ(PlanFor(3).step, Step());
+  EXPECT_EQ(OnlyStepFor(3), Step());
 }
 
 TEST_F(PlannerTest, IsNotDoneBeforeEveryPrimaryServes) {
@@ -142,12 +151,12 @@ TEST_F(PlannerTest, RepairsAlthoughItCannotShrink) {
   EXPECT_TRUE(PlanFor(2).detail.starts_with("cannot shrink: each of 2 shards would hold 1500 bytes"));
   ReportOf(3).replica = false;
   ReportOf(3).primary = observation_.members[3].primary = {};
-  EXPECT_EQ(PlanFor(2).step.kind, Step::Kind::kReplicate);
+  EXPECT_EQ(OnlyStepFor(2).kind, Step::Kind::kReplicate);
 }
 
 TEST_F(PlannerTest, ExchangesReplicasUnlessThatStopsWrites) {
   for (size_t index = 0; index < 6; ++index) ReportOf(index).zone = std::to_string(index % 3);
-  EXPECT_EQ(PlanFor(3).step.kind, Step::Kind::kReplicate);
+  EXPECT_EQ(OnlyStepFor(3).kind, Step::Kind::kReplicate);
   for (size_t index = 0; index < 6; ++index) ReportOf(index).min_replicas = 1;
   EXPECT_EQ(PlanFor(3).state, State::kDone);
 }
@@ -159,7 +168,7 @@ TEST_F(PlannerTest, BeginsNoExchangeThatItCannotFinish) {
   }
   // These shards lack an eligible replica, so none of their replicas may leave.
   for (const size_t index : {1, 2}) ReportOf(index).durability.min_sync_replicas = 1;
-  EXPECT_EQ(PlanFor(3).step, Step());
+  EXPECT_EQ(OnlyStepFor(3), Step());
 }
 
 TEST_F(PlannerTest, DoesNotFailOverToANodeThatPromisesLessOrIsTooSmall) {
@@ -167,10 +176,10 @@ TEST_F(PlannerTest, DoesNotFailOverToANodeThatPromisesLessOrIsTooSmall) {
   ReportOf(0).draining = true;
   ReportOf(0).data_bytes = 1000;
   ReportOf(0).durability.persistence = ReportOf(6).durability.persistence = Persistence::kAof;
-  EXPECT_EQ(PlanFor(3).step.node, IdOf(6));
+  EXPECT_EQ(OnlyStepFor(3).node, IdOf(6));
   ReportOf(6).capacity_bytes = 999;
   EXPECT_EQ(PlanFor(3).state, State::kWaiting);
-  EXPECT_EQ(PlanFor(3).step, Step());
+  EXPECT_EQ(OnlyStepFor(3), Step());
 }
 
 TEST_F(PlannerTest, ComparesNothingWithAReportThatLacksTheFields) {
@@ -181,11 +190,11 @@ TEST_F(PlannerTest, ComparesNothingWithAReportThatLacksTheFields) {
   Add(0, {});
   Add(0, IdOf(6));
   ReportOf(6).revision = ReportOf(7).revision = 0;
-  EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kMigrate);
+  EXPECT_EQ(OnlyStepFor(4).kind, Step::Kind::kMigrate);
   ReportOf(6).revision = kReportRevision;
   EXPECT_EQ(PlanFor(4).state, State::kWaiting);
   ReportOf(6).durability.persistence = Persistence::kAofAlways;
-  EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kCopyFunctions);
+  EXPECT_EQ(OnlyStepFor(4).kind, Step::Kind::kCopyFunctions);
 }
 
 TEST_F(PlannerTest, GivesTheThirdZoneAPlace) {
@@ -205,7 +214,7 @@ TEST_F(PlannerTest, GivesANodeOfAnotherDeploymentNoPlaceForItsZone) {
   ReportOf(6).name = "other-6";
   EXPECT_EQ(PlanFor(3).state, State::kDone);
   observation_.has_join_secret = true;
-  EXPECT_EQ(PlanFor(3).step.node, IdOf(6));
+  EXPECT_EQ(OnlyStepFor(3).node, IdOf(6));
 }
 
 TEST_F(PlannerTest, LendsASpareToASynchronousShardInOneZone) {
@@ -226,7 +235,54 @@ TEST_F(PlannerTest, SpreadsANewShardBeforeItGetsSlots) {
   EXPECT_EQ(PlanFor(4).detail, "making node-7 a replica of node-1, to spread the copies");
   SetZones("abcbaaaa");
   EXPECT_EQ(PlanFor(5).state, State::kWaiting);
-  EXPECT_EQ(PlanFor(4).step.kind, Step::Kind::kMigrate);
+  EXPECT_EQ(OnlyStepFor(4).kind, Step::Kind::kMigrate);
+}
+
+TEST_F(PlannerTest, FormsInTwoRounds) {
+  observation_.members.clear();
+  observation_.unowned.set();
+  SetZones("aabbcc");
+  const Plan replication = PlanFor(3);
+  ASSERT_EQ(replication.steps.size(), 3u);
+  for (const Step& step : replication.steps) {
+    Member& replica = *std::ranges::find(observation_.members, step.node, &Member::id);
+    EXPECT_NE(replica.report->zone, std::ranges::find(observation_.members, step.other, &Member::id)->report->zone);
+    replica.primary = replica.report->primary = step.other;
+    replica.report->replica = true;
+  }
+  std::vector<Slot> claimed;
+  for (const Step& step : PlanFor(3).steps) claimed.insert(claimed.end(), step.chosen.begin(), step.chosen.end());
+  EXPECT_TRUE(std::ranges::equal(claimed, std::views::iota(0, int{kSlotCount})));
+  ReportOf(5).revision = 1;
+  EXPECT_EQ(OnlyStepFor(3).kind, Step::Kind::kClaim);
+}
+
+TEST_F(PlannerTest, ForgetsAllDeadNodesInOneStep) {
+  for (const size_t index : {6, 7, 8}) {
+    Add(0, {});
+    Fail(index);
+  }
+  EXPECT_EQ(OnlyStepFor(3).other, IdOf(6));
+  EXPECT_EQ(OnlyStepFor(3).further, (std::vector{IdOf(7), IdOf(8)}));
+}
+
+TEST_F(PlannerTest, MigratesBetweenDisjointPairs) {
+  for (const size_t primary : {6, 8}) {
+    Add(0, {});
+    Add(0, IdOf(primary));
+  }
+  const Plan plan = PlanFor(5);
+  ASSERT_EQ(plan.steps.size(), 2u);
+  EXPECT_NE(plan.steps[0].other, plan.steps[1].other);
+  ReportOf(7).out_of_memory = true;
+  EXPECT_EQ(OnlyStepFor(5).other, IdOf(8));
+}
+
+TEST_F(PlannerTest, FailsOverAsManyShardsAsTheBalanceNeeds) {
+  SetZones("aaabcb");
+  const Plan plan = PlanFor(3);
+  ASSERT_EQ(plan.steps.size(), 2u);
+  EXPECT_EQ(std::pair(plan.steps[0].node, plan.steps[1].node), std::pair(IdOf(3), IdOf(4)));
 }
 
 TEST(NaturalOrder, ComparesNumbersByValue) {

@@ -399,19 +399,28 @@ shape::Answer ShapeShell::ReadAnswer(const PeerClient::Result& result, std::stri
 }
 
 void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
-  const std::optional<shape::Order> order =
+  const std::vector<shape::Order> orders =
       services_.cluster->Run([&](cluster::Core&, int64_t, cluster::Effects& effects) {
         return agent_->EndRound(Describe(), answers, effects);
       });
-  if (!order) return Rest();
-  const auto done = [this](const std::string& error) {
-    agent_->OnOrderAnswered(error);
+  if (orders.empty()) return Rest();
+  std::vector<std::string> errors;
+  std::vector<PeerClient::Request> requests;
+  for (const shape::Order& order : orders) {
+    if (order.request.step.node == services_.cluster->core().self()) {
+      errors.push_back(TakeStep(ToText(order.request)));
+    } else {
+      // A step that arrives twice is refused the second time, so it is safe to use a pooled connection.
+      requests.push_back(RequestTo(order.address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order.request)}));
+    }
+  }
+  auto done = [this, errors](const std::vector<PeerClient::Result>& results) mutable {
+    for (const PeerClient::Result& result : results) errors.push_back(FailureOf(result));
+    agent_->OnOrdersAnswered(errors);
     Rest();
   };
-  if (order->request.step.node == services_.cluster->core().self()) return done(TakeStep(ToText(order->request)));
-  // A step that arrives twice is refused the second time, so it is safe to use a pooled connection.
-  call_ = Call(order->address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order->request)},
-               [done](const PeerClient::Result& result) { done(FailureOf(result)); });
+  if (requests.empty()) return done({});
+  call_ = services_.peers.CallAll(std::move(requests), std::move(done));
 }
 
 void ShapeShell::Rest() {

@@ -104,26 +104,32 @@ void Fleet::StartRound(int node) {
 }
 
 void Fleet::EndRound(int node, const std::vector<shape::Answer>& answers) {
-  std::optional<shape::Order> order;
+  std::vector<shape::Order> orders;
   Operate(node, [&](cluster::Core&, cluster::Effects& effects) {
-    order = hosts[node].agent->EndRound(Describe(node), answers, effects);
+    orders = hosts[node].agent->EndRound(Describe(node), answers, effects);
   });
   const auto rest = [this, node] {
     hosts[node].in_round = false;
     FollowAgent(node);
   };
-  if (!order) return rest();
+  if (orders.empty()) return rest();
 
-  const auto error = std::make_shared<std::string>("no answer");
-  const Millis delay = random_.Chance(config.late_step) ? random_.Below(8000) : 1;
-  const bool own = order->request.step.node == hosts[node].core->self();
-  const int actor = own ? node : NodeAt(order->address.ip, order->address.port);
-  if (actor >= 0 && Connected(node, actor))
-    scheduler_.After(delay, [this, actor, error, request = order->request] {
-      if (Alive(actor)) *error = TakeStep(actor, request);
-    });
-  Later(node, std::min(delay + 1, kFleetRequestTimeoutMs), [this, node, error, rest] {
-    hosts[node].agent->OnOrderAnswered(*error);
+  const auto errors = std::make_shared<std::vector<std::string>>(orders.size(), "no answer");
+  Millis longest = 0;
+  for (size_t i = 0; i < orders.size(); ++i) {
+    const shape::Order& order = orders[i];
+    const Millis delay = random_.Chance(config.late_step) ? random_.Below(8000) : 1;
+    longest = std::max(longest, delay);
+    const bool own = order.request.step.node == hosts[node].core->self();
+    const int actor = own ? node : NodeAt(order.address.ip, order.address.port);
+    if (actor >= 0 && Connected(node, actor))
+      scheduler_.After(delay, [this, actor, errors, i, request = order.request] {
+        if (Alive(actor)) (*errors)[i] = TakeStep(actor, request);
+      });
+  }
+  ++counters["rounds with steps"];
+  Later(node, std::min(longest + 1, kFleetRequestTimeoutMs), [this, node, errors, rest] {
+    hosts[node].agent->OnOrdersAnswered(*errors);
     rest();
   });
   MaybeDie(node);
@@ -170,6 +176,7 @@ std::string Fleet::TakeStep(int node, const shape::Request& request) {
     Trace(node, "refuses a step: " + outcome.error);
   } else if (step.kind == Kind::kForget) {
     CheckCopies(HostOf(step.other), step);
+    for (const NodeId& id : step.further) CheckCopies(HostOf(id), step);
   } else if (step.kind == Kind::kRelease || step.kind == Kind::kReplicate) {
     CheckCopies(node, step);
     CheckWritesGoOn(node, step);
