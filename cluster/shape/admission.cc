@@ -5,18 +5,12 @@
 #include <algorithm>
 
 #include "cluster/shape/agent.h"
+#include "cluster/shape/digest.h"
 
 namespace tessera::cluster::shape {
 namespace {
 
 constexpr size_t kNamesMax = size_t{2} * kShardsMax;
-
-// FNV-1a. Unlike std::hash, it is the same on every platform.
-uint64_t DigestOfName(std::string_view name) {
-  uint64_t digest = 0xcbf29ce484222325;
-  for (const unsigned char c : name) digest = (digest ^ c) * 0x100000001b3;
-  return digest;
-}
 
 bool HasDuties(const NodeView& node) { return node.slot_count > 0 || node.is(kReplica); }
 
@@ -172,7 +166,7 @@ void Agent::RememberNames() {
   std::vector<uint64_t>& names = saved_.names;
   for (const auto& [id, node] : core_.nodes()) {
     if (!HasDuties(node) || AnnouncedName(node).empty()) continue;
-    const uint64_t digest = DigestOfName(AnnouncedName(node));
+    const uint64_t digest = DigestOfText(AnnouncedName(node));
     if (std::ranges::count(names, digest) == 0) names.push_back(digest);
   }
   if (names.size() > kNamesMax) names.erase(names.begin(), names.end() - kNamesMax);
@@ -181,7 +175,7 @@ void Agent::RememberNames() {
 std::vector<NodeId> Agent::FindReturnedNodes() const {
   std::vector<NodeId> returned;
   for (const auto& [id, node] : core_.nodes())
-    if (!HasDuties(node) && std::ranges::count(saved_.names, DigestOfName(AnnouncedName(node))) != 0)
+    if (!HasDuties(node) && std::ranges::count(saved_.names, DigestOfText(AnnouncedName(node))) != 0)
       returned.push_back(id);
   return returned;
 }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cluster/membership/quorum.h"
+#include "cluster/shape/digest.h"
 #include "cluster/shape/layout.h"
 
 namespace tessera::cluster::shape {
@@ -16,14 +17,6 @@ constexpr int kVotersForFailover = 3;
 
 int64_t NextVersion(int64_t version, Millis unix_ms) {
   return std::max(unix_ms, std::clamp(version, kConfirmedVersion, INT64_MAX - 1) + 1);
-}
-
-// Unlike std::hash, this is the same on every platform. The sum of the digests identifies a set of nodes.
-uint64_t DigestOf(const NodeId& id) {
-  uint64_t digest = 0;
-  for (const char digit : id.view().substr(0, 16))
-    digest = digest << 4 | static_cast<uint64_t>(digit <= '9' ? digit - '0' : digit - 'a' + 10);
-  return digest;
 }
 
 }  // namespace
@@ -190,9 +183,9 @@ Report Agent::OwnReport(const Local& local) const {
     if (IsDown(node)) {
       report.unreachable.push_back(id);
     } else {
-      report.members += DigestOf(id);
+      report.members += DigestOfId(id);
     }
-    if (node.slot_count > 0) report.owners += DigestOf(id);
+    if (node.slot_count > 0) report.owners += DigestOfId(id);
   }
   report.serves = core_.ok();
   report.replica = me.is(kReplica);
