@@ -545,7 +545,9 @@ void Replicas::StartSnapshotIfDue() {
   // Diskless: a little patience lets several replicas share one snapshot, unless this process is about to end. Who
   // cannot take such a one is not kept waiting.
   // A backup starts at once, so that the shards of a cluster take their snapshots at nearly the same moment.
-  const bool delay = config.repl_diskless_sync && all_understand_eof && !has_backup &&
+  // The plan of a declared shape waits for the replicas of a new shard, whose snapshot costs nothing.
+  const bool is_new_shard = config.cluster_shards != 0 && services_.keyspace.size() == 0;
+  const bool delay = config.repl_diskless_sync && all_understand_eof && !has_backup && !is_new_shard &&
                      !services_.server_state.is_shutting_down() &&
                      longest_wait_ms < config.repl_diskless_sync_delay * 1000 &&
                      (config.repl_diskless_sync_max_replicas == 0 || waiting < config.repl_diskless_sync_max_replicas);
