@@ -148,18 +148,20 @@ void Agent::GiveUpLostShard(const Local& local, Effects& effects) {
   }
 }
 
+// The new owner's claim may still be on its way for a while, and the reports may be older than that claim.
+bool Agent::HasLongUnclaimedSlots(Millis now) const {
+  return now - all_claimed_ms_ > 2 * core_.options().node_timeout_ms && core_.Unclaimed().any();
+}
+
 // A node that has missed the last claim of a lost node still sees the slots at their former owner.
 void Agent::ReleaseUnclaimedSlots(const Local& local, Effects& effects) {
-  const SlotSet unclaimed = core_.Unclaimed();
-  if (unclaimed.none()) all_claimed_ms_ = local.now;
-  // The new owner's claim may still be on its way, and the reports may be older than that claim.
-  if (local.now - all_claimed_ms_ <= 2 * core_.options().node_timeout_ms) return;
+  if (!HasLongUnclaimedSlots(local.now)) return;
   int claimed = 0;
   for (const Member& member : Observe(local).members) {
     if (!member.report || !member.report->busy.empty()) return;
     claimed += member.report->slots;
   }
-  if (claimed < kSlotCount) LogRefusal(core_.DelSlots(local.now, unclaimed, effects), effects);
+  if (claimed < kSlotCount) LogRefusal(core_.DelSlots(local.now, core_.Unclaimed(), effects), effects);
 }
 
 void Agent::RememberNames() {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "cluster/membership/quorum.h"
@@ -12,6 +13,8 @@
 namespace tessera::cluster::shape {
 namespace {
 
+// A client that cannot wait for the reports repeats CLUSTER DRAIN within this time.
+constexpr Millis kDrainSurveyMs = 10'000;
 constexpr size_t kCallersMax = 1000;
 constexpr int kVotersForFailover = 3;
 
@@ -24,6 +27,7 @@ int64_t NextVersion(int64_t version, Millis unix_ms) {
 Agent::Agent(Core& core, const std::optional<SavedState>& saved, Shape configured, Millis unix_ms)
     : core_(core), saved_(saved.value_or(SavedState())) {
   const bool is_new = core.nodes().size() == 1 && core.me().slot_count == 0;
+  was_member_ = !is_new;
   if (!saved || (is_new && declaration().version == kUnsharedVersion)) {
     // An existing cluster adopts the shape. A new node must not impose its own.
     saved_.declaration.shape = configured;
@@ -45,9 +49,10 @@ bool Agent::Abstains() const {
 
 void Agent::Declare(Shape shape, Millis unix_ms) {
   if (shape == declaration().shape) return;
+  const bool was_active = active();
   saved_.declaration.shape = shape;
   saved_.declaration.version = NextVersion(declaration().version, unix_ms);
-  hurried_ = true;
+  OnDeclarationChanged(was_active);
 }
 
 void Agent::Pause(bool paused, Millis unix_ms) {
@@ -59,7 +64,12 @@ void Agent::Pause(bool paused, Millis unix_ms) {
 void Agent::Merge(const Declaration& other) {
   const Declaration before = declaration();
   saved_.declaration.Merge(other);
-  hurried_ |= declaration() != before;
+  if (declaration() != before) OnDeclarationChanged(before.shape.shards != 0);
+}
+
+void Agent::OnDeclarationChanged(bool was_active) {
+  hurried_ = true;
+  owes_withdrawal_ |= was_active && !active();
 }
 
 void Agent::OnReset() {
@@ -68,6 +78,10 @@ void Agent::OnReset() {
   saved_.kept = {};
   answers_.clear();
   callers_.clear();
+  relay_ = {};
+  own_role_ = Role::kJoining;
+  was_member_ = is_forgotten_ = false;
+  hurried_ = true;
 }
 
 std::string Agent::Drain(const Local& local) {
@@ -76,6 +90,11 @@ std::string Agent::Drain(const Local& local) {
   Observation observation = Observe(local);
   Report& own = *std::ranges::find(observation.members, core_.self(), &Member::id)->report;
   if (!own.idle()) {
+    survey_until_ms_ = local.now + kDrainSurveyMs;
+    if (!has_survey_) {
+      awaits_reports_ = hurried_ = true;
+      return "TRYAGAIN the other nodes have not been contacted yet";
+    }
     for (const Member& member : observation.members)
       if (!member.report && (!member.down || member.slots > 0))
         return fmt::format("TRYAGAIN no report from {}: {}", member.label, member.problem);
@@ -92,7 +111,7 @@ bool Agent::Drained(const Local& local) const {
   const Report own = OwnReport(local);
   if (!own.draining || !own.idle() || !own.busy.empty() || Votes(core_.me())) return false;
   // The coordinator's second request shows that it has no step for this node under way.
-  if (requests_while_draining_ < 2) return false;
+  if (requests_while_draining_ < 2 || !has_survey_) return false;
   // All other nodes must know the slots' new owners, and none may still replicate from this node.
   return std::ranges::none_of(answers_, [&](const auto& entry) {
     const std::optional<Report>& report = entry.second.report;
@@ -105,17 +124,22 @@ Status Agent::CurrentStatus(const Local& local) const {
       .state = NameOf(State::kOff), .detail = {}, .shape = declaration().shape, .coordinator = {}, .nodes = {}};
   if (!active()) return status;
   const Observation observation = Observe(local);
-  const Plan plan = MakePlan(observation, declaration());
+  const Plan plan = CurrentPlan(observation);
   status.state = NameOf(plan.state);
   status.detail = plan.detail;
   status.coordinator = Coordinator();
   // While steps are taken, the coordinator's reports are fresher than this node's.
   const auto& leader = std::ranges::find(observation.members, status.coordinator, &Member::id)->report;
-  if (plan.state == State::kWorking && leader && !leader->activity.empty()) status.detail = leader->activity;
+  if (has_survey_ && plan.state == State::kWorking && leader && !leader->activity.empty())
+    status.detail = leader->activity;
   for (size_t i = 0; i < observation.members.size(); ++i) {
     const Member& member = observation.members[i];
-    status.nodes.push_back({member.id, member.label, member.report ? member.report->zone : "",
-                            member.report ? member.report->host : "", NameOf(plan.roles[i])});
+    NodeStatus& node = status.nodes.emplace_back(NodeStatus{member.id, member.label, "", "", NameOf(plan.roles[i])});
+    if (member.report) {
+      std::tie(node.zone, node.host) = std::tie(member.report->zone, member.report->host);
+    } else if (const Place* place = relay_.FindPlace(member.id); place != nullptr && !member.down) {
+      std::tie(node.zone, node.host) = std::tie(place->zone, place->host);
+    }
   }
   std::ranges::stable_sort(status.nodes, NaturallyBefore, &NodeStatus::name);
   return status;
@@ -131,6 +155,7 @@ std::string Agent::NotReadyReason() const {
   if (!active() || me.is(kReplica) || me.slot_count > 0) return {};
   if (plan_.state == State::kForming) return "the cluster has not formed yet: " + plan_.detail;
   const bool admitted =
+      (!has_survey_ && relay_.verdict().state != State::kOff) ||
       std::ranges::any_of(answers_, [](const auto& entry) { return entry.second.report.has_value(); });
   if (!admitted || (own_role_ == Role::kJoining && plan_.state == State::kWorking))
     return "this node has no role yet: " + plan_.detail;
@@ -208,7 +233,7 @@ Report Agent::OwnReport(const Local& local) const {
   } else if (!report.replica && core_.InTransit().any()) {
     report.busy = "is handing slots over";
   }
-  if (plan_.state == State::kWorking) report.activity = plan_.detail;
+  if (plan_.state == State::kWorking && report.coordinator == me.id) report.activity = plan_.detail;
   report.data_bytes = local.data_bytes;
   report.capacity_bytes = local.capacity_bytes;
   const Durability& durability = report.durability = local.durability;
@@ -234,6 +259,25 @@ void Agent::OnReportToCoordinator(Millis now) {
   if (draining_) requests_while_draining_ = std::min(requests_while_draining_ + 1, 2);
 }
 
+void Agent::OnCoordinatorsRequest(const Request& request, Report& own) {
+  OnReportToCoordinator(own.time_ms);
+  if (request.sender == own.id || !active()) return;
+  if (request.verdict.kept > saved_.kept) own.kept = saved_.kept = request.verdict.kept;
+  const State before = relay_.verdict().state;
+  const bool was_covered = relay_.Covers(own);
+  relay_.OnRequest(request, own);
+  if (Surveys(own.time_ms)) return;
+  UpdateAnnounced(own);
+  has_news_ = false;
+  refresh_ms_ = own.time_ms + 2 * RefreshPause();
+  own.awaits_verdict = !relay_.Covers(own);
+  // INFO and the readiness are those of the last round.
+  const Verdict& verdict = relay_.verdict();
+  hurried_ |=
+      !own.awaits_verdict && (verdict.state != before || !was_covered ||
+                              (verdict.state == State::kDone && (plan_.state != State::kDone || relay_.LacksPlaces())));
+}
+
 void Agent::NoteCaller(Millis now, const Request& request, const std::string& peer_ip) {
   if (!active() || IsMember(request.sender) || callers_.size() >= kCallersMax) return;
   const Address address = {request.address.ip.empty() ? peer_ip : request.address.ip, request.address.port};
@@ -244,8 +288,9 @@ Report Agent::Serve(const Local& local, const Request& request, const std::strin
   const bool known = IsMember(request.sender);
   if (known) Merge(request.declaration);
   others_have_news_ |= known && !request.routine;
-  if (request.sender == Coordinator()) OnReportToCoordinator(local.now);
   Report report = OwnReport(local);
+  if (request.sender == report.coordinator) OnCoordinatorsRequest(request, report);
+  if (known && request.wants_places) report.places = places_;
   report.knows_requester = known;
   if (report.address.ip.empty()) report.address.ip = local_ip;
   return report;

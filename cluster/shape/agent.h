@@ -1,13 +1,15 @@
 // One node's part in keeping a declared shape. Like the core, it has no clock, socket or file: the server
 // (server/cluster/shape/shape_shell.h) and the simulator drive the same code.
 //
-// A node with a shape works in rounds:
+// The coordinator works in rounds:
 //   1. It requests a report from every member, from the seeds if a node is missing, and from unknown nodes that called.
+//      The request contains the verdict of the round before.
 //   2. It meets the unknown nodes that belong in its cluster, and runs the planner.
-//   3. If it is the coordinator, it sends the planned steps to the nodes that have to take them.
+//   3. It sends the planned steps to the nodes that have to take them.
 //
-// While the plan is done and nothing changes, most rounds skip step 1 and keep the reports that they have. A node whose
-// own report changes requests the others' reports, and that makes them request its report too.
+// While the plan is done and nothing changes, most rounds do nothing. The other nodes show the verdict (relay.h). In
+// their rounds they query only unknown nodes that called, and the coordinator if they have news. That makes the
+// coordinator request all reports again. Surveys() lists the cases in which another node queries all members.
 //
 // The coordinator is the reachable node with the lowest ID. It plans a step only if all reachable nodes report the same
 // view and name it as the coordinator. A node takes a step only from its own coordinator, and only if the step is based
@@ -24,6 +26,7 @@
 #include "cluster/core.h"
 #include "cluster/shape/messages.h"
 #include "cluster/shape/planner.h"
+#include "cluster/shape/relay.h"
 
 namespace tessera::cluster::shape {
 
@@ -101,12 +104,14 @@ class Agent {
   void OnReset();
   // Returns an error reply, or nothing if the node is draining.
   std::string Drain(const Local& local);
+  // Drain() lacks the other nodes' reports. It has them after the round in which this becomes false.
+  bool AwaitsReports() const { return active() && awaits_reports_; }
   void CancelDrain() { draining_ = false; }
   bool Drained(const Local& local) const;
   Status CurrentStatus(const Local& local) const;
   // From the last round.
   State state() const;
-  bool colocates() const { return active() && all_colocate_; }
+  bool colocates() const { return active() && (has_survey_ ? all_colocate_ : relay_.verdict().all_colocate); }
   std::string NotReadyReason() const;
 
   // ---- requests of other nodes
@@ -123,6 +128,7 @@ class Agent {
   Outcome TakeStep(const Local& local, const Request& request, Effects& effects);
 
   // ---- rounds
+  bool NeedsRounds() const { return active() || owes_withdrawal_; }
   bool NeedsSeeds() const;
   // Returns the addresses to which MakeRequest() must then be sent. `seeds` may be missing unless NeedsSeeds().
   std::vector<Address> BeginRound(const Local& local, std::optional<Seeds> seeds);
@@ -140,11 +146,23 @@ class Agent {
   bool IsElectable(const Local& local) const;
   Report OwnReport(const Local& local) const;
   void OnReportToCoordinator(Millis now);
-  bool UpdateAnnounced(const Local& local);
+  void OnCoordinatorsRequest(const Request& request, Report& own);
+  void OnDeclarationChanged(bool was_active);
   void Merge(const Declaration& other);
+  // agent_rounds.cc
+  uint64_t ViewDigest() const;
+  Millis RefreshPause() const;
+  bool Surveys(Millis now) const;
+  bool UpdateAnnounced(Report own);
+  std::vector<Address> BeginSurvey(const Local& local);
+  std::vector<Address> BeginRelayedRound(const Local& local);
   void KeepReports(const std::vector<Answer>& answers);
   Observation Observe(const Local& local) const;
+  Plan CurrentPlan(const Observation& observation) const;
   void UpdateGroups(Millis now, const Observation& observation);
+  void UpdateOwnRole(const Observation& observation);
+  void UpdateVerdict(const Observation& observation);
+  std::vector<Order> MakeOrders() const;
   // agent_steps.cc
   std::string ClaimSlots(Millis now, const Step& step, Effects& effects);
   std::string ForgetNodes(Millis now, const Step& step, Effects& effects);
@@ -156,6 +174,7 @@ class Agent {
   void Admit(const Local& local, const std::vector<Answer>& answers, Effects& effects);
   void ForgetReplaced(const Local& local, Effects& effects);
   bool IsLost(const NodeView& node) const;
+  bool HasLongUnclaimedSlots(Millis now) const;
   void ReleaseUnclaimedSlots(const Local& local, Effects& effects);
   void ForgetLostReplica(const Local& local, Effects& effects);
   void GiveUpLostShard(const Local& local, Effects& effects);
@@ -195,8 +214,25 @@ class Agent {
 
   Report announced_;  // this node's own, when it last had news
   bool others_have_news_ = false;
-  Millis refresh_ms_ = 0;                            // when reports are requested even without news
-  bool is_routine_ = false, keeps_reports_ = false;  // of the current round
+  Millis refresh_ms_ = 0;         // when reports are requested even without news
+  uint64_t planned_view_ = 0;     // ViewDigest() at the last plan
+  bool owes_withdrawal_ = false;  // the shape was withdrawn, and no round has sent that yet
+  bool is_routine_ = false, is_survey_ = false, is_idle_ = false;  // of the current round
+  bool has_survey_ = false;                                        // `answers_` are from all members
+
+  // As the coordinator.
+  Verdict verdict_ = {.relays = true};
+  Declaration verdict_declaration_;
+  std::vector<Place> places_;
+  bool owes_verdict_ = false;
+  Millis progress_ms_ = 0, stalled_for_ms_ = 0;  // when the plan last changed, and how long before the last round
+
+  // As another node.
+  Relay relay_;
+  bool has_news_ = false;  // that the coordinator has not fetched
+  bool awaits_reports_ = false;
+  Millis survey_until_ms_ = 0;
+  bool was_member_ = false, is_forgotten_ = false;
 };
 
 inline const std::string& AnnouncedName(const NodeView& node) {

@@ -6,13 +6,17 @@
 #include <utility>
 
 #include "cluster/shape/agent.h"
+#include "cluster/shape/digest.h"
 
 namespace tessera::cluster::shape {
 namespace {
 
 constexpr Millis kHurriedPauseMs = 20, kWorkingPauseMs = 100, kFormingPauseMs = 300, kQuietPauseMs = 1000;
-// In a large cluster, each node sends about 50 requests a second at most while the plan waits.
-constexpr Millis kPausePerNodeMs = 20;
+// In a large cluster, the coordinator sends about 50 requests a second at most while the plan waits, and 1,000 while it
+// works.
+constexpr Millis kPausePerNodeMs = 20, kWorkingPausePerNodeMs = 1;
+// A long synchronisation or migration is polled less often. That delays the next step by this fraction at most.
+constexpr Millis kStallDivisor = 8;
 // While the plan is done, it sends one request in this time.
 constexpr Millis kRefreshPerNodeMs = 2000;
 // A node's sizes are news once they have changed by this fraction of its capacity. Buffers make them vary all the time.
@@ -30,16 +34,39 @@ void LogChange(const Plan& before, const Plan& plan, Effects& effects) {
     effects.emplace_back(Note{Severity::kNotice, fmt::format("Cluster plan: {}, {}", NameOf(plan.state), detail)});
 }
 
+bool AllHaveReports(const std::map<NodeId, Answer>& answers) {
+  return std::ranges::all_of(answers, [](const auto& entry) { return entry.second.report.has_value(); });
+}
+
 }  // namespace
 
+// One node of a cluster is enough to find the others, because gossip introduces them.
 bool Agent::NeedsSeeds() const {
+  if (Coordinator() != core_.self() && !relay_.is_off()) return false;
   return core_.Figures().slots_assigned != kSlotCount ||
          std::ranges::any_of(core_.nodes(), [](const auto& entry) { return IsDown(entry.second); });
 }
 
+uint64_t Agent::ViewDigest() const {
+  uint64_t digest = 0;
+  for (const auto& [id, node] : core_.nodes()) {
+    if (node.is(kHandshake)) continue;
+    const uint64_t duties = DigestOfId(node.primary) + 2 * static_cast<uint64_t>(node.slot_count) + IsDown(node);
+    digest += (DigestOfId(id) | 1) * (2 * duties + 1);
+  }
+  return digest;
+}
+
+Millis Agent::RefreshPause() const { return kRefreshPerNodeMs * static_cast<Millis>(core_.nodes().size()); }
+
+// Whether this node queries all members. A forgotten node must call each of them, because they ignore gossip about it.
+bool Agent::Surveys(Millis now) const {
+  return Coordinator() == core_.self() || relay_.is_off() || is_forgotten_ || draining_ || awaits_reports_ ||
+         now < survey_until_ms_ || HasLongUnclaimedSlots(now);
+}
+
 // Returns whether this node's report has changed.
-bool Agent::UpdateAnnounced(const Local& local) {
-  Report own = OwnReport(local);
+bool Agent::UpdateAnnounced(Report own) {
   own.time_ms = 0;
   const uint64_t scale = own.capacity_bytes != 0 ? own.capacity_bytes : std::max(own.data_bytes, kCapacityWithoutLimit);
   const bool has_same_kind_of_limit = (own.capacity_bytes == 0) == (announced_.capacity_bytes == 0);
@@ -50,32 +77,55 @@ bool Agent::UpdateAnnounced(const Local& local) {
   return std::exchange(announced_, own) != own;
 }
 
-std::vector<Address> Agent::BeginRound(const Local& local, std::optional<Seeds> seeds) {
-  const Millis now = local.now;
+std::vector<Address> Agent::BeginSurvey(const Local& local) {
   // After a failed request, that node may have missed the news.
-  is_routine_ = !UpdateAnnounced(local) && !hurried_ && !draining_ && plan_.state == State::kDone &&
-                std::ranges::all_of(answers_, [](const auto& entry) { return entry.second.report.has_value(); });
-  keeps_reports_ = is_routine_ && !others_have_news_ && !seeds && callers_.empty() && now < refresh_ms_;
-  hurried_ = others_have_news_ = false;
+  is_routine_ = !UpdateAnnounced(OwnReport(local)) && !hurried_ && !draining_ && has_survey_ &&
+                plan_.state == State::kDone && AllHaveReports(answers_);
+  is_idle_ = is_routine_ && !others_have_news_ && !owes_verdict_ && !seeds_ && callers_.empty() &&
+             local.now < refresh_ms_ && ViewDigest() == planned_view_;
+  if (is_idle_) return {};
+  refresh_ms_ = local.now + RefreshPause();
+  std::vector<Address> targets = seeds_ ? seeds_->addresses : std::vector<Address>();
+  for (const auto& [id, node] : core_.nodes())
+    if (!node.is(kMyself | kHandshake | kNoAddress) && !IsDown(node)) targets.push_back(AddressOf(node));
+  return targets;
+}
+
+std::vector<Address> Agent::BeginRelayedRound(const Local& local) {
+  const Report own = OwnReport(local);
+  const uint64_t view = ViewDigest();
+  has_news_ |= UpdateAnnounced(own);
+  is_routine_ = !has_news_ && local.now < refresh_ms_ && relay_.Covers(own) &&
+                (relay_.verdict().state != State::kDone || relay_.verdict().view == view);
+  const bool calls = !is_routine_ || relay_.LacksPlaces() || !AllHaveReports(answers_);
+  is_idle_ = !calls && !hurried_ && !has_survey_ && callers_.empty() && plan_.state == State::kDone &&
+             view == planned_view_ && relay_.verdict().state == State::kDone;
+  const NodeView& coordinator = *core_.Find(own.coordinator.view());
+  if (!calls || coordinator.is(kNoAddress)) return {};
+  return {AddressOf(coordinator)};
+}
+
+std::vector<Address> Agent::BeginRound(const Local& local, std::optional<Seeds> seeds) {
+  std::erase_if(callers_, [&local](const auto& entry) { return local.now - entry.second > kCallerKeptMs; });
   shape_of_round_ = declaration().shape;
   seeds_ = std::move(seeds);
-  if (keeps_reports_) return {};
-  refresh_ms_ = now + kRefreshPerNodeMs * static_cast<Millis>(core_.nodes().size());
-  std::set<Address> targets;
-  if (seeds_) targets.insert(seeds_->addresses.begin(), seeds_->addresses.end());
-  std::erase_if(callers_, [now](const auto& entry) { return now - entry.second > kCallerKeptMs; });
+  is_survey_ = Surveys(local.now);
+  const std::vector<Address> members = is_survey_ ? BeginSurvey(local) : BeginRelayedRound(local);
+  hurried_ = others_have_news_ = owes_verdict_ = owes_withdrawal_ = false;
+  std::set<Address> targets(members.begin(), members.end());
   for (const auto& [address, called_ms] : callers_) targets.insert(address);
-  for (const auto& [id, node] : core_.nodes())
-    if (!node.is(kMyself | kHandshake | kNoAddress) && !IsDown(node)) targets.insert(AddressOf(node));
   return {targets.begin(), targets.end()};
 }
 
 Request Agent::MakeRequest() const {
+  const bool has_verdict = Coordinator() == core_.self() && verdict_declaration_ == declaration();
   return {.sender = core_.self(),
           .address = AddressOf(core_.me()),
           .declaration = declaration(),
           .step = {},
-          .routine = is_routine_};
+          .routine = is_routine_,
+          .wants_places = !is_survey_ && relay_.LacksPlaces(),
+          .verdict = has_verdict ? verdict_ : Verdict{.relays = verdict_.relays}};
 }
 
 // A member needs no proof at its own address. So the join secret can be introduced and changed one node at a time.
@@ -83,6 +133,10 @@ void Agent::KeepReports(const std::vector<Answer>& answers) {
   std::map<Address, const Answer*> by_address;
   for (const Answer& answer : answers) by_address[answer.address] = &answer;
   answers_.clear();
+  has_survey_ = is_survey_;
+  awaits_reports_ &= !is_survey_;
+  is_forgotten_ = false;
+  const NodeId coordinator = Coordinator();
   for (const auto& [id, node] : core_.nodes()) {
     const auto found = by_address.find(AddressOf(node));
     if (node.is(kMyself | kHandshake) || found == by_address.end()) continue;
@@ -92,7 +146,11 @@ void Agent::KeepReports(const std::vector<Answer>& answers) {
       answer.problem = "another node answers at its address";
     } else if (!answer.report->knows_requester) {
       answer.problem = "it has not admitted this node";
+      is_forgotten_ = was_member_;
     } else {
+      callers_.erase(answer.address);
+      owes_verdict_ |= answer.report->awaits_verdict;
+      if (id == coordinator) relay_.OnCoordinatorsReport(*answer.report);
       Merge(answer.report->declaration);
       if (answer.report->kept > saved_.kept) saved_.kept = answer.report->kept;
       if (answer.report->declaration.shape.shards != 0) continue;
@@ -136,6 +194,45 @@ Observation Agent::Observe(const Local& local) const {
   return observation;
 }
 
+Plan Agent::CurrentPlan(const Observation& observation) const {
+  if (has_survey_) return MakePlan(observation, declaration());
+  const Report& own = *std::ranges::find(observation.members, core_.self(), &Member::id)->report;
+  const auto answer = answers_.find(own.coordinator);
+  return RelayPlan(observation, declaration(), relay_.verdict(), relay_.IsCurrent(own, ViewDigest()),
+                   answer != answers_.end() ? answer->second.problem : "");
+}
+
+void Agent::UpdateOwnRole(const Observation& observation) {
+  const auto own = std::ranges::find(observation.members, core_.self(), &Member::id);
+  if (!has_survey_ && !relay_.Covers(*own->report)) return;
+  own_role_ = plan_.roles[static_cast<size_t>(own - observation.members.begin())];
+  was_member_ |= !own->report->idle() || plan_.state == State::kDone;
+}
+
+void Agent::UpdateVerdict(const Observation& observation) {
+  Verdict verdict = {.relays = AllAreCurrent(observation)};
+  places_.clear();
+  if (verdict.relays && has_survey_ && Coordinator() == core_.self()) {
+    for (size_t i = 0; i < observation.members.size(); ++i) {
+      const Member& member = observation.members[i];
+      if (!member.report) continue;
+      places_.push_back({member.id, member.report->zone, member.report->host});
+      if (plan_.roles[i] == Role::kJoining) verdict.joining.push_back(member.id);
+      if (member.report->draining) verdict.draining.push_back(member.id);
+    }
+    verdict.state = plan_.state;
+    verdict.detail = plan_.detail;
+    verdict.view = planned_view_;
+    verdict.places = DigestOf(places_);
+    verdict.all_colocate = all_colocate_;
+    verdict.kept = saved_.kept;
+  }
+  // Only `done` needs a round of its own. In the other states, the next round queries all nodes anyway.
+  owes_verdict_ = (owes_verdict_ || verdict != verdict_) && verdict.state == State::kDone;
+  verdict_ = std::move(verdict);
+  verdict_declaration_ = declaration();
+}
+
 void Agent::UpdateGroups(Millis now, const Observation& observation) {
   if (gathering_ && !core_.me().slots[gathering_->slot]) gathering_.reset();
   all_colocate_ = AllColocate(observation);
@@ -152,7 +249,7 @@ void Agent::UpdateGroups(Millis now, const Observation& observation) {
 }
 
 std::vector<Order> Agent::EndRound(const Local& local, const std::vector<Answer>& answers, Effects& effects) {
-  if (!keeps_reports_) KeepReports(answers);
+  if (!is_idle_) KeepReports(answers);
   if (!active()) return {};
   if (core_.me().is(kPrimary)) next_failover_ms_ = failovers_tried_ = 0;
   if (!IsElectable(local)) {
@@ -160,6 +257,8 @@ std::vector<Order> Agent::EndRound(const Local& local, const std::vector<Answer>
   } else if (electable_since_ms_ == 0) {
     electable_since_ms_ = local.now;
   }
+  if (core_.Unclaimed().none()) all_claimed_ms_ = local.now;
+  if (is_idle_ && !HasLongUnclaimedSlots(local.now)) return {};
   seeds_problem_ = FindSeedsProblem(answers, OwnReport(local));
   Admit(local, answers, effects);
   if (local.replaces_lost_shards && PlacesReplicas()) GiveUpLostShard(local, effects);
@@ -170,24 +269,33 @@ std::vector<Order> Agent::EndRound(const Local& local, const std::vector<Answer>
 
   const Observation observation = Observe(local);
   UpdateGroups(local.now, observation);
-  const Plan before = std::exchange(plan_, MakePlan(observation, declaration()));
+  const Plan before = std::exchange(plan_, CurrentPlan(observation));
+  planned_view_ = ViewDigest();
+  if (!plan_.steps.empty() || plan_.detail != before.detail) progress_ms_ = local.now;
+  stalled_for_ms_ = local.now - progress_ms_;
   if (!plan_.steps.empty() && !failure_.empty()) plan_.detail += fmt::format(" (the last step failed: {})", failure_);
-  const auto& members = observation.members;
-  own_role_ = plan_.roles[static_cast<size_t>(std::ranges::find(members, core_.self(), &Member::id) - members.begin())];
-  const bool coordinates = Coordinator() == core_.self();
+  UpdateOwnRole(observation);
+  const bool coordinates = has_survey_ && Coordinator() == core_.self();
+  hurried_ |= has_survey_ != Surveys(local.now);
   if (coordinates) OnReportToCoordinator(local.now);
   if (coordinates && (plan_.state == State::kDone || !plan_.steps.empty()))
     saved_.declaration.version = std::max(declaration().version, kConfirmedVersion);
+  UpdateVerdict(observation);
   if (coordinates) LogChange(before, plan_, effects);
   if (!coordinates || plan_.steps.empty()) {
     failure_.clear();
     return {};
   }
   // A report from before the declaration may lack an option that was set in preparation for it.
-  if (declaration().shape != shape_of_round_) return {};
+  return declaration().shape == shape_of_round_ ? MakeOrders() : std::vector<Order>();
+}
+
+std::vector<Order> Agent::MakeOrders() const {
+  Request request = MakeRequest();
+  request.verdict = {};
   std::vector<Order> orders;
   for (const Step& step : plan_.steps) {
-    orders.push_back({AddressOf(*core_.Find(step.node.view())), MakeRequest()});
+    orders.push_back({AddressOf(*core_.Find(step.node.view())), request});
     orders.back().request.step = step;
   }
   return orders;
@@ -202,10 +310,13 @@ void Agent::OnOrdersAnswered(const std::vector<std::string>& errors) {
 }
 
 Millis Agent::RoundPause() const {
-  if (hurried_) return kHurriedPauseMs;
-  const Millis quiet_ms = std::max(kQuietPauseMs, kPausePerNodeMs * static_cast<Millis>(core_.nodes().size()));
+  if (hurried_ || owes_verdict_) return kHurriedPauseMs;
+  const auto nodes = static_cast<Millis>(core_.nodes().size());
+  const Millis quiet_ms = std::max(kQuietPauseMs, kPausePerNodeMs * nodes);
   if (!failure_.empty()) return quiet_ms;
-  if (plan_.state == State::kWorking && Coordinator() == core_.self()) return kWorkingPauseMs;
+  if (plan_.state == State::kWorking && Coordinator() == core_.self())
+    return std::clamp(stalled_for_ms_ / kStallDivisor, std::max(kWorkingPauseMs, kWorkingPausePerNodeMs * nodes),
+                      quiet_ms);
   return plan_.state == State::kForming || draining_ ? kFormingPauseMs : quiet_ms;
 }
 

@@ -7,6 +7,7 @@
 #include <map>
 #include <tuple>
 #include <type_traits>
+#include <utility>
 
 #include "cluster/base/text.h"
 
@@ -51,6 +52,8 @@ void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
   visit("unreachable", report.unreachable);
   visit("serves", report.serves);
   visit("knows-requester", report.knows_requester);
+  visit("awaits-verdict", report.awaits_verdict);
+  visit("places", report.places);
   visit("replica", report.replica);
   visit("primary", report.primary);
   visit("slots", report.slots);
@@ -84,12 +87,26 @@ void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
   VisitFields(report.kept, visit);
 }
 
+void VisitFields(MaybeConst<Verdict> auto& verdict, auto& visit) {
+  visit("relays", verdict.relays);
+  visit("plan-state", verdict.state);
+  visit("plan-detail", verdict.detail);
+  visit("plan-view", verdict.view);
+  visit("plan-places", verdict.places);
+  visit("joining-nodes", verdict.joining);
+  visit("draining-nodes", verdict.draining);
+  visit("all-colocate", verdict.all_colocate);
+  VisitFields(verdict.kept, visit);
+}
+
 void VisitFields(MaybeConst<Request> auto& request, auto& visit) {
   visit("sender", request.sender);
   visit("ip", request.address.ip);
   visit("port", request.address.port);
   VisitFields(request.declaration, visit);
   visit("routine", request.routine);
+  visit("wants-places", request.wants_places);
+  VisitFields(request.verdict, visit);
   visit("step", request.step.kind);
   visit("step-node", request.step.node);
   visit("step-other", request.step.other);
@@ -117,6 +134,14 @@ std::string FieldText(const colocation::Groups& groups) { return colocation::Gro
 // Texts end up in logs and in replies of one line.
 std::string FieldText(std::string text) {
   std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c == 0x7f; }, '_');
+  return text;
+}
+
+// A zone or a host may contain spaces, but no tab.
+std::string FieldText(const std::vector<Place>& places) {
+  std::string text;
+  for (const Place& place : places)
+    text += fmt::format("{}\t{}\t{}\t", place.id.view(), FieldText(place.zone), FieldText(place.host));
   return text;
 }
 
@@ -151,6 +176,17 @@ bool ParseField(std::string_view text, NodeId& id) {
 
 bool ParseField(std::string_view text, std::string& value) {
   value = FieldText(std::string(text));
+  return true;
+}
+
+bool ParseField(std::string_view text, std::vector<Place>& places) {
+  const auto take = [&text](auto& value) {
+    const size_t tab = text.find('\t');
+    if (tab == std::string_view::npos) return false;
+    return ParseField(std::exchange(text, text.substr(tab + 1)).substr(0, tab), value);
+  };
+  while (!text.empty())
+    if (Place& place = places.emplace_back(); !take(place.id) || !take(place.zone) || !take(place.host)) return false;
   return true;
 }
 
@@ -218,7 +254,9 @@ bool FromText(std::string_view text, Report& report) {
   return ReadFields(text, report) && !report.id.empty() && report.slots >= 0 && report.slots <= kSlotCount &&
          report.min_replicas >= 0 && report.min_replicas <= kReplicasMax;
 }
-bool FromText(std::string_view text, Request& request) { return ReadFields(text, request) && !request.sender.empty(); }
+bool FromText(std::string_view text, Request& request) {
+  return ReadFields(text, request) && !request.sender.empty() && request.verdict.state <= State::kDone;
+}
 bool FromText(std::string_view text, SavedState& state) { return ReadFields(text, state); }
 
 }  // namespace tessera::cluster::shape

@@ -71,6 +71,13 @@ inline constexpr std::string_view kComparesWithReplicas = "has restarted, and co
 // Step::chosen in a claim.
 inline constexpr int kReportRevision = 2;
 
+struct Place {
+  NodeId id;
+  std::string zone, host;
+
+  bool operator==(const Place&) const = default;
+};
+
 // A node's report about itself.
 struct Report {
   int revision = 0;
@@ -88,6 +95,8 @@ struct Report {
   std::vector<NodeId> unreachable;
   bool serves = false;  // cluster_state is ok
   bool knows_requester = false;
+  bool awaits_verdict = false;  // the verdict in the request was based on an outdated report of this node, or on none
+  std::vector<Place> places;    // of all nodes, if it is the coordinator and the request wants them
 
   // Its duties.
   bool replica = false;
@@ -149,6 +158,23 @@ struct Step {
   bool operator==(const Step&) const = default;
 };
 
+// The numbers are sent to other nodes.
+enum class State : uint8_t { kOff = 0, kForming = 1, kWorking = 2, kWaiting = 3, kPaused = 4, kDone = 5 };
+
+// The result of the coordinator's last round.
+struct Verdict {
+  bool relays = false;        // the sender knows of no older node, so the others need not query each other
+  State state = State::kOff;  // kOff if there is no result
+  std::string detail = {};
+  uint64_t view = 0;    // a digest of the nodes and their duties, as the cluster bus showed them
+  uint64_t places = 0;  // a digest of Report::places
+  std::vector<NodeId> joining = {}, draining = {};  // the cluster bus shows the other roles
+  bool all_colocate = false;
+  colocation::KeptGroups kept = {};
+
+  bool operator==(const Verdict&) const = default;
+};
+
 // Asks a node for its report, or to take a step.
 struct Request {
   NodeId sender;
@@ -156,6 +182,8 @@ struct Request {
   Declaration declaration;
   Step step;
   bool routine = false;  // the sender has no news, so its last report still holds
+  bool wants_places = false;
+  Verdict verdict = {};
 
   bool operator==(const Request&) const = default;
 };

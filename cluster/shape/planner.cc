@@ -23,11 +23,16 @@ int CountOwnedSlots(const Observation& observation) {
   return slots;
 }
 
-std::optional<Plan> FindMissingNode(const Observation& observation) {
+Plan AwaitReport(const Member& member, const std::string& problem) {
+  return {State::kWaiting, fmt::format("no report from {}: {}", member.label, problem)};
+}
+
+std::optional<Plan> FindOutage(const Observation& observation) {
   for (const Member& member : observation.members) {
     if (!member.down || member.slots == 0) continue;
-    const bool has_copy = std::ranges::any_of(
-        observation.members, [&](const Member& other) { return other.report && other.report->primary == member.id; });
+    const bool has_copy = std::ranges::any_of(observation.members, [&](const Member& other) {
+      return !other.down && (other.report ? other.report->primary : other.primary) == member.id;
+    });
     if (has_copy) return Plan{State::kWaiting, fmt::format("{} is down, and no replica has taken over", member.label)};
     return Plan{State::kWaiting, fmt::format("{} is down and holds the only copy of {} slots. Start it, or give up its "
                                              "data with CLUSTER FORGET {}",
@@ -36,9 +41,12 @@ std::optional<Plan> FindMissingNode(const Observation& observation) {
   // The nodes on the other side of a partition may have elected new primaries.
   if (!ObserverOf(observation).report->serves && CountOwnedSlots(observation) == kSlotCount)
     return Plan{State::kWaiting, "this node has not reached a majority of the voters"};
+  return std::nullopt;
+}
+
+std::optional<Plan> FindMissingReport(const Observation& observation) {
   for (const Member& member : observation.members)
-    if (!member.down && !member.report)
-      return Plan{State::kWaiting, fmt::format("no report from {}: {}", member.label, member.problem)};
+    if (!member.down && !member.report) return AwaitReport(member, member.problem);
   return std::nullopt;
 }
 
@@ -108,14 +116,32 @@ Shape WritableShape(const Observation& observation, Shape shape) {
   return {formed ? owners : shape.shards, min_replicas};
 }
 
+Role RoleOnBus(const Member& member) {
+  return member.slots > 0 ? Role::kPrimary : member.primary.empty() ? Role::kSpare : Role::kReplica;
+}
+
+std::vector<Role> RelayRoles(const Observation& observation, const Verdict& verdict) {
+  const std::set<NodeId> joining(verdict.joining.begin(), verdict.joining.end());
+  const std::set<NodeId> draining(verdict.draining.begin(), verdict.draining.end());
+  const auto role_of = [&](const Member& member) {
+    if (member.down) return Role::kFailed;
+    const Role role = RoleOnBus(member);
+    if (member.id == observation.observer ? member.report->draining : draining.contains(member.id))
+      return role == Role::kSpare ? Role::kDrained : Role::kDraining;
+    return role == Role::kSpare && joining.contains(member.id) ? Role::kJoining : role;
+  };
+  std::vector<Role> roles;
+  for (const Member& member : observation.members) roles.push_back(role_of(member));
+  return roles;
+}
+
 std::vector<Role> AssignRoles(const Observation& observation, const Shape& shape, const Layout& layout) {
   const bool has_vacancy = layout.shards.empty() || std::ranges::any_of(layout.shards, [&](const Shard& shard) {
                              return shard.size() < shape.copies();
                            });
   const auto role_of = [&](const Member& member) {
     if (member.down) return Role::kFailed;
-    if (!member.report)
-      return member.slots > 0 ? Role::kPrimary : member.primary.empty() ? Role::kSpare : Role::kReplica;
+    if (!member.report) return RoleOnBus(member);
     const Report& report = *member.report;
     if (report.draining) return report.idle() ? Role::kDrained : Role::kDraining;
     if (!report.idle()) return report.replica ? Role::kReplica : Role::kPrimary;
@@ -164,7 +190,8 @@ Plan MakePlan(const Observation& observation, const Declaration& declaration) {
   if (!refusal.empty()) layout = MakeLayout(observation, shape, /*may_shrink=*/false);
 
   std::optional<Plan> obstacle = FindAwaitedReplica(observation);
-  if (!obstacle) obstacle = FindMissingNode(observation);
+  if (!obstacle) obstacle = FindOutage(observation);
+  if (!obstacle) obstacle = FindMissingReport(observation);
   if (!obstacle) obstacle = FindUnsettledNode(observation);
   if (!obstacle) obstacle = FindObstacleToClaims(observation, shape, layout);
   Plan plan = obstacle ? std::move(*obstacle) : NextStep(observation, shape, layout);
@@ -180,6 +207,22 @@ Plan MakePlan(const Observation& observation, const Declaration& declaration) {
   if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;
   if (declaration.paused) plan = {State::kPaused, std::move(plan.detail)};
   plan.roles = AssignRoles(observation, shape, layout);
+  return plan;
+}
+
+Plan RelayPlan(const Observation& observation, const Declaration& declaration, const Verdict& verdict, bool is_current,
+               const std::string& problem) {
+  const Member& coordinator =
+      *std::ranges::find(observation.members, ObserverOf(observation).report->coordinator, &Member::id);
+  Plan plan = {State::kWorking, fmt::format("waiting for the coordinator {}", coordinator.label)};
+  if (is_current) plan = {verdict.state, verdict.detail};
+  if (!problem.empty()) plan = AwaitReport(coordinator, problem);
+  // A coordinator that waits knows the cause better.
+  if (!is_current || !problem.empty() || verdict.state != State::kWaiting)
+    plan = FindOutage(observation).value_or(plan);
+  if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;
+  if (declaration.paused) plan.state = State::kPaused;
+  plan.roles = RelayRoles(observation, verdict);
   return plan;
 }
 

@@ -43,7 +43,6 @@ bool AllColocate(const Observation& observation);
 // Whether no node reports an older revision. Such a node runs its own planner, which must come to the same layout.
 bool AllAreCurrent(const Observation& observation);
 
-enum class State { kOff, kForming, kWorking, kWaiting, kPaused, kDone };
 enum class Role { kPrimary, kReplica, kJoining, kSpare, kDraining, kDrained, kFailed };
 std::string_view NameOf(State state);
 std::string_view NameOf(Role role);
@@ -58,6 +57,11 @@ struct Plan {
 };
 
 Plan MakePlan(const Observation& observation, const Declaration& declaration);
+
+// The plan as a node shows it that has only its own report. It has no steps. If the verdict is not current, the state
+// is never kDone. `problem` says why the coordinator has not replied, if it has not.
+Plan RelayPlan(const Observation& observation, const Declaration& declaration, const Verdict& verdict, bool is_current,
+               const std::string& problem);
 
 // Why the nodes that are not draining cannot take over. Empty if they can.
 std::string DrainRefusal(const Observation& observation, const Shape& shape);

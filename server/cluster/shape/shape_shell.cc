@@ -242,7 +242,7 @@ void ShapeShell::FollowAgent() {
   }
 
   const int64_t due_ms = loop_.now().mono_ms() + agent_->RoundPause();
-  if (!loaded_ || in_round_ || !agent_->active() || (timer_ != nullptr && next_round_ms_ <= due_ms)) return;
+  if (!loaded_ || in_round_ || !agent_->NeedsRounds() || (timer_ != nullptr && next_round_ms_ <= due_ms)) return;
   next_round_ms_ = due_ms;
   timer_ = loop_.After(agent_->RoundPause(), [this] { StartRound(); });
 }
@@ -323,7 +323,7 @@ std::string ShapeShell::TakeStep(std::string_view request_text) {
 
 void ShapeShell::StartRound() {
   if (in_round_) return;  // a timer that was replaced after it had expired
-  if (!agent_->active()) return Rest();
+  if (!agent_->NeedsRounds()) return Rest();
   in_round_ = true;
   const auto begin = [this](const Error&) { agent_->NeedsSeeds() ? ResolveSeeds() : RequestReports(std::nullopt); };
   FileWorker& file = services_.small_files.shape;
@@ -427,6 +427,8 @@ void ShapeShell::Rest() {
   in_round_ = false;
   timer_.reset();
   FollowAgent();
+  if (AwaitsReports()) return;
+  for (const auto& done : std::exchange(report_waiters_, {})) done();
 }
 
 }  // namespace tessera

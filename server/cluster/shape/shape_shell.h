@@ -14,6 +14,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -55,6 +56,9 @@ class ShapeShell {
 
   // Functions that return a string return an error reply, or nothing.
   std::string Drain();
+  // Whether the last Drain() only lacked reports that are on their way. `done` is called when they are there.
+  bool AwaitsReports() const { return loaded_ && agent_->AwaitsReports(); }
+  void AfterReports(std::function<void()> done) { report_waiters_.push_back(std::move(done)); }
   void CancelDrain();
   std::string Pause(bool paused);
   void OnConfigRewritten(cluster::shape::Shape shape);
@@ -108,6 +112,7 @@ class ShapeShell {
   uint64_t saved_members_ = 0;  // Report::members, when nodes.conf was last saved for a report
   SaveTicket members_ticket_;   // of that save
 
+  std::vector<std::function<void()>> report_waiters_;
   bool in_round_ = false;
   int64_t next_round_ms_ = 0;
   std::unique_ptr<EventLoop::Timer> timer_;

@@ -47,6 +47,19 @@ void ShowPlan(CommandContext& ctx, const cluster::shape::Status& status) {
   }
 }
 
+void ReplyToDrain(protocol::ReplyWriter& reply, ClusterShell& shell, const std::string& error) {
+  const ShapeShell& shape = shell.shape();
+  if (!error.empty()) return reply.Error(error);
+  if (shape.Drained()) return reply.SimpleString("DRAINED");
+  std::string detail = shape.Status().detail;
+  if (shape.agent().declaration().paused) {
+    detail = "the plan is paused";
+  } else if (shell.core().me().is(cluster::kPrimary) && shell.core().me().slot_count == 0) {
+    detail = "waiting until the other nodes no longer count on this one";
+  }
+  reply.SimpleString("DRAINING " + OneLine(detail));
+}
+
 }  // namespace
 
 void Drain(CommandContext& ctx, ClusterShell& shell) {
@@ -56,16 +69,12 @@ void Drain(CommandContext& ctx, ClusterShell& shell) {
     return ctx.reply.Ok();
   }
   if (ctx.argv.size() != 2) return RefuseSubcommandSyntax(ctx);
-  if (const std::string error = shape.Drain(); !error.empty()) return ctx.reply.Error(error);
-  if (shape.Drained()) return ctx.reply.SimpleString("DRAINED");
-  const cluster::shape::Status status = shape.Status();
-  std::string detail = status.detail;
-  if (shape.agent().declaration().paused) {
-    detail = "the plan is paused";
-  } else if (shell.core().me().is(cluster::kPrimary) && shell.core().me().slot_count == 0) {
-    detail = "waiting until the other nodes no longer count on this one";
-  }
-  ctx.reply.SimpleString("DRAINING " + OneLine(detail));
+  const std::string error = shape.Drain();
+  if (error.empty() || !shape.AwaitsReports() || !MayBlock(ctx)) return ReplyToDrain(ctx.reply, shell, error);
+  shape.AfterReports([&shell, wake = ReplyLater(ctx, Concerns::kSettings)] {
+    const std::string result = shell.shape().Drain();
+    wake([&](protocol::ReplyWriter& reply) { ReplyToDrain(reply, shell, result); });
+  });
 }
 
 void Plan(CommandContext& ctx, ClusterShell& shell) {

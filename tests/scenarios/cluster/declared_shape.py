@@ -158,6 +158,14 @@ def test_keeps_the_only_copy(options):
         cluster.wait_for("done")
 
 
+def test_one_command_starts_a_drain_on_any_node(options):
+    cluster = formed(options, 2, 1, cluster_node_timeout=15000)
+    coordinator = cluster.plan()["coordinator"]
+    replica = next(server for server in cluster.servers if server not in cluster.primaries() and node_id(server) != coordinator)
+    assert replica.call("CLUSTER", "DRAIN").startswith(b"DRAINING")
+    eventually(lambda: "drained" in cluster.roles().values(), 60, "the node is drained")
+
+
 def test_a_changed_file_changes_the_shape(options):
     cluster = formed(options, 1, 1, cluster_node_timeout=15000)
     first, second = cluster.servers

@@ -97,6 +97,23 @@ bool MayStayUnspread(const HostList& members, shape::Shape shape) {
          (in_sync.target != 0 && std::ranges::count(members, false, &Host::is_stranger) == shape.nodes());
 }
 
+// CLUSTER PLAN must show every node's place and role, also on nodes that query no others.
+std::string FlawOfStatus(const Fleet& fleet) {
+  for (const Host* observer : RunningMembers(fleet)) {
+    const int index = static_cast<int>(observer - fleet.hosts.data());
+    for (const shape::NodeStatus& shown : observer->agent->CurrentStatus(fleet.Describe(index)).nodes) {
+      const int node = fleet.HostOf(shown.id);
+      if (node < 0 || fleet.hosts[node].core == nullptr) return observer->name + " shows a node that is gone";
+      const Host& host = fleet.hosts[node];
+      const cluster::NodeView& me = host.core->me();
+      const std::string_view role = me.slot_count > 0 ? "primary" : me.is(cluster::kReplica) ? "replica" : "spare";
+      if (shown.zone != host.zone || shown.host != host.machine || shown.role != role)
+        return fmt::format("{} shows a wrong place or role of {}", observer->name, host.name);
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 bool CouldSurvive(const Fleet& fleet, std::string Host::* place) {
@@ -183,6 +200,7 @@ std::string FlawOfPlacement(const Fleet& fleet) {
     primaries.push_back(shard[0]);
     if ((shard[0]->core->me().slots & ~shard[0]->volume.data).any()) return shard[0]->name + " lacks keys of its slots";
   }
+  if (std::string flaw = FlawOfStatus(fleet); !flaw.empty()) return flaw;
   if (!MayStayUnspread(RunningMembers(fleet), shards[0][0]->agent->declaration().shape))
     for (const auto place : {&Host::zone, &Host::machine})
       if (std::string flaw = FlawOfSurvival(fleet, place); !flaw.empty() && CouldSurvive(fleet, place)) return flaw;

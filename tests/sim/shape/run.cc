@@ -235,7 +235,13 @@ class ShapeRun {
   }
 
   void Drain(int node) {
-    if (!Runs(node) || !host(node).agent->Drain(fleet_.Describe(node)).empty()) return;
+    if (!Runs(node)) return;
+    const auto drain = [&] { return Runs(node) && host(node).agent->Drain(fleet_.Describe(node)).empty(); };
+    if (!drain()) {
+      fleet_.FollowAgent(node);
+      fleet_.RunUntil(timeout_ms_, [&] { return !Runs(node) || !host(node).agent->AwaitsReports(); });
+      if (!drain()) return;
+    }
     fleet_.Trace(node, "drains");
     ++fleet_.counters["drains"];
     reshaped_ = true;
