@@ -53,7 +53,8 @@ endif()
 add_library(tessera_sim STATIC sim/blips.cc sim/checker.cc sim/coverage.cc sim/disk.cc sim/history.cc sim/key_migration.cc sim/life.cc
             sim/network.cc sim/operator.cc sim/replication.cc sim/slot_migration.cc sim/sync_checker.cc sim/sync_faults.cc
             sim/formed_cluster.cc sim/host_loss.cc sim/large_run.cc sim/sickness.cc sim/sync_run.cc sim/voters.cc sim/world.cc
-            sim/shape/fleet.cc sim/shape/judge.cc sim/shape/rounds.cc sim/shape/run.cc sim/shape/step_checks.cc)
+            sim/shape/fleet.cc sim/shape/judge.cc sim/shape/large_shape.cc sim/shape/rounds.cc sim/shape/run.cc
+            sim/shape/step_checks.cc)
 target_link_libraries(tessera_sim PUBLIC tessera_cluster fmt::fmt)
 add_executable(sim sim/main.cc)
 if(NOT TESSERA_SANITIZE)
@@ -70,6 +71,8 @@ add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-g
 add_test(NAME sim_all_voters COMMAND sim --shape all-voters --seed 1 --seeds 100 --keep-going)
 add_test(NAME sim_zones COMMAND sim --shape zones --seed 1 --seeds 100 --keep-going)
 add_test(NAME sim_shapes COMMAND sim --shape declared --seed 1 --seeds 200 --keep-going)
+add_test(NAME sim_large_shape COMMAND sim --shape declared --nodes 100 --seed 2)
+set_tests_properties(sim_large_shape PROPERTIES LABELS seeds COST 1000)
 add_test(NAME sim_sick_nodes COMMAND sim --sick --seed 1 --seeds 150 --keep-going)
 add_test(NAME sim_large COMMAND sim --nodes 100 --seed 1 --seeds 4 --keep-going)
 add_test(NAME sim_lost_hosts COMMAND sim --hosts --seed 1 --seeds 80 --keep-going)

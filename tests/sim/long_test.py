@@ -24,6 +24,7 @@ MODES = [
     mode("sync", "--sync", 25, seeds=50_000),
     mode("hosts", "--hosts", 15, seeds=5000),
     mode("declared", "--shape declared", 10, seeds=10_000),
+    mode("large_shape", "--shape declared --nodes 1000", 60, seeds=1),
     mode("any", "--shape any", 10, seed=100_001, seeds=10_000),
 ]
 

@@ -16,6 +16,7 @@
 #include "tests/sim/host_loss.h"
 #include "tests/sim/large_run.h"
 #include "tests/sim/life.h"
+#include "tests/sim/shape/large_shape.h"
 #include "tests/sim/shape/run.h"
 #include "tests/sim/sickness.h"
 #include "tests/sim/sync_run.h"
@@ -28,6 +29,7 @@ constexpr uint64_t kLivesForBranches = 200;
 enum class Kind { kCluster, kAllVoters, kZones, kGroup, kDeclared, kSync, kBlips, kSick, kHosts, kAny };
 
 tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t troubles, int nodes) {
+  if (nodes != 0 && kind == Kind::kDeclared) return tessera::sim::RunLargeShape(seed, trace, nodes);
   if (nodes != 0) return tessera::sim::RunLargeCluster(seed, trace, nodes);
   using tessera::sim::Shape;
   // The short kinds come more often.

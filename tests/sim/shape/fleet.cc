@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace tessera::sim {
@@ -44,15 +45,13 @@ void Fleet::Later(int node, Millis delay, std::function<void()> task) {
 }
 
 int Fleet::NodeAt(const std::string& ip, uint16_t) const {
-  for (size_t node = 0; node < hosts.size(); ++node)
-    if (hosts[node].ip == ip) return static_cast<int>(node);
-  return -1;
+  const auto found = nodes_by_ip_.find(ip);
+  return found != nodes_by_ip_.end() ? found->second : -1;
 }
 
 int Fleet::HostOf(const NodeId& id) const {
-  for (size_t node = 0; node < hosts.size(); ++node)
-    if (!id.empty() && hosts[node].volume.id == id) return static_cast<int>(node);
-  return -1;
+  const auto found = nodes_by_id_.find(id);
+  return found != nodes_by_id_.end() && hosts[found->second].volume.id == id ? found->second : -1;
 }
 
 // ---- processes ----
@@ -73,10 +72,18 @@ cluster::Options Fleet::OptionsOf(int node) const {
   return options;
 }
 
+void Fleet::GiveAddress(int node) {
+  std::string& ip = hosts[node].ip;
+  nodes_by_ip_.erase(ip);
+  ++addresses_given_;
+  ip = fmt::format("10.0.{}.{}", addresses_given_ / 256, addresses_given_ % 256);
+  nodes_by_ip_[ip] = node;
+}
+
 void Fleet::Start(int node, bool new_address) {
   Host& host = hosts[node];
   if (host.core != nullptr) return;
-  if (new_address || host.ip.empty()) host.ip = fmt::format("10.0.0.{}", ++addresses_given_);
+  if (new_address || host.ip.empty()) GiveAddress(node);
   host.exists = host.powered = true;
   ++host.run;
   Volume& volume = host.volume;
@@ -84,6 +91,7 @@ void Fleet::Start(int node, bool new_address) {
     return Violate("nodes.conf cannot be loaded: " + error.text());
   if (!volume.secret.empty()) host.core->LoadSecret(volume.secret);
   volume.id = host.core->self();
+  nodes_by_id_[volume.id] = node;
   Trace(node, fmt::format("starts as {} at {}", volume.id.view(), host.ip));
   host.agent.emplace(*host.core, volume.saved, host.configured, now());
   if (const std::string old = cluster::AddressToCheck(*host.core); !old.empty() && old != host.ip)
@@ -184,11 +192,14 @@ void Fleet::CarryOut(int node, cluster::Effects effects) {
   Host& host = hosts[node];
   for (cluster::Effect& effect : effects) {
     if (auto* send = std::get_if<cluster::Send>(&effect)) {
-      if (network_.IsOpen(node, send->link)) network_.Send(node, send->link, std::move(send->bytes));
+      if (!network_.IsOpen(node, send->link)) continue;
+      ++host.traffic.messages;
+      host.traffic.message_bytes += send->bytes.size();
+      network_.Send(node, send->link, std::move(send->bytes));
     } else if (const auto* open = std::get_if<cluster::OpenLink>(&effect)) {
       std::string ip = open->ip;
-      for (const Host& other : hosts)
-        if (open->by_name && other.name == open->hostname) ip = other.ip;
+      const auto named = open->by_name ? std::ranges::find(hosts, open->hostname, &Host::name) : hosts.end();
+      if (named != hosts.end()) ip = named->ip;
       network_.Dial(node, open->link, ip, open->bus_port);
     } else if (const auto* close = std::get_if<cluster::CloseLink>(&effect)) {
       network_.Close(node, close->link);

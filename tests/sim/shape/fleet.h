@@ -32,6 +32,13 @@ struct Volume {
   cluster::ReplicationOffset offset = 0;
 };
 
+// What a host has sent.
+struct Traffic {
+  uint64_t messages = 0, message_bytes = 0;  // on the cluster bus
+  uint64_t requests = 0;                     // for reports
+  uint64_t plan_bytes = 0;                   // of those requests and of its reports, if FleetConfig::measures_text
+};
+
 struct Host {
   std::string name, zone, machine, ip;
   shape::Shape configured;
@@ -43,6 +50,7 @@ struct Host {
   bool exists = false;       // it has been started, and has not been removed for good
   bool powered = true;
   Volume volume;
+  Traffic traffic;
 
   std::unique_ptr<cluster::Core> core;
   std::optional<shape::Agent> agent;
@@ -67,6 +75,8 @@ struct FleetConfig {
   bool replaces_lost_shards = false;
   double death_at_step = 0;  // the chance that a party to a step dies just then
   double late_step = 0;      // the chance that a step is delayed by seconds
+  int seeds = 0;             // the first hosts; 0 for a name service whose answers vary
+  bool measures_text = false;
   bool trace = false;
 };
 
@@ -84,6 +94,7 @@ class Fleet : private Hosts {
   void Run(Millis duration);
   bool RunUntil(Millis limit, const std::function<bool()>& condition);
 
+  void GiveAddress(int node);
   void Start(int node, bool new_address);
   void Kill(int node, bool power_lost);
   void LoseVolume(int node);  // of a host that is not running
@@ -157,6 +168,8 @@ class Fleet : private Hosts {
   Scheduler scheduler_;
   Network network_;
   int addresses_given_ = 0;
+  std::map<std::string, int> nodes_by_ip_;
+  std::map<NodeId, int> nodes_by_id_;  // also of lost volumes
   uint64_t functions_loaded_ = 0;
 };
 

@@ -60,6 +60,8 @@ void Fleet::FollowAgent(int node) {
 // The weakest name service under which the rules promise one cluster: only the first host is in every answer.
 std::vector<std::string> Fleet::ResolveSeeds() {
   std::vector<std::string> ips;
+  for (int node = 0; node < config.seeds; ++node) ips.push_back(hosts[node].ip);
+  if (!ips.empty()) return ips;
   const bool complete = random_.Chance(0.5);
   for (const Host& host : hosts) {
     const bool first = &host == &hosts.front();
@@ -81,6 +83,10 @@ void Fleet::StartRound(int node) {
   }
   std::vector<shape::Address> targets = host.agent->BeginRound(Describe(node), std::move(seeds));
   const shape::Request request = host.agent->MakeRequest();
+  host.traffic.requests += targets.size();
+  if (config.measures_text && !targets.empty()) host.traffic.plan_bytes += targets.size() * ToText(request).size();
+  if (shape::Request copy; random_.Chance(0.002) && (!FromText(ToText(request), copy) || copy != request))
+    Violate("a request does not survive its text form");
   std::vector<shape::Answer> answers;
   Millis duration = random_.Chance(0.01) ? random_.Below(kFleetRequestTimeoutMs) : 1 + random_.Below(10);
   for (shape::Address& address : targets) {
@@ -96,6 +102,7 @@ void Fleet::StartRound(int node) {
     if (answer.proven) hosts[peer].agent->NoteCaller(now(), request, host.ip);
     answer.report = hosts[peer].agent->Serve(Describe(peer), request, hosts[peer].ip);
     FollowAgent(peer);
+    if (config.measures_text) hosts[peer].traffic.plan_bytes += ToText(*answer.report).size();
     shape::Report copy;
     if (random_.Chance(0.002) && (!FromText(ToText(*answer.report), copy) || copy != *answer.report))
       Violate("a report does not survive its text form");
