@@ -7,6 +7,7 @@
 
 #include "cluster/shape/agent.h"
 #include "cluster/shape/digest.h"
+#include "cluster/voting/spread.h"
 
 namespace tessera::cluster::shape {
 namespace {
@@ -32,6 +33,20 @@ void LogChange(const Plan& before, const Plan& plan, Effects& effects) {
   effects.emplace_back(Note{Severity::kNotice, text});
   for (const std::string& detail : plan.further_details)
     effects.emplace_back(Note{Severity::kNotice, fmt::format("Cluster plan: {}, {}", NameOf(plan.state), detail)});
+}
+
+// The core begins the first change a moment after the slots have their owners.
+bool SpreadsVotersNow(const Core& core) {
+  if (!core.options().spreads_voters) return false;
+  if (core.voters().next || core.voters().listed()) return core.voters().next.has_value();
+  std::vector<PossibleVoter> possible;
+  size_t primaries = 0;
+  for (const auto& [id, node] : core.nodes()) {
+    if (IsDown(node) || !node.placement) return false;
+    primaries += node.slot_count > 0 ? 1 : 0;
+    if (node.slot_count > 0 || node.is(kReplica)) possible.push_back({node.id, *node.placement, node.slot_count > 0});
+  }
+  return !SpreadVoters(std::move(possible), primaries, /*is_outage=*/false).empty();
 }
 
 bool AllHaveReports(const std::map<NodeId, Answer>& answers) {
@@ -166,6 +181,7 @@ Observation Agent::Observe(const Local& local) const {
                              .seeds_problem = seeds_problem_,
                              .has_join_secret = local.has_join_secret,
                              .groups = saved_.kept.groups,
+                             .voters_change = SpreadsVotersNow(core_),
                              .unowned = UnownedSlots()};
   observation.members.reserve(core_.nodes().size());
   for (const auto& [id, node] : core_.nodes()) {

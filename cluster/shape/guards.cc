@@ -104,8 +104,10 @@ bool CanSpare(const Shard& shard, const Member& replica) {
     return report.in_sync || report.revision == 0 ||
            (IsEligible(member) && primary.durability.target_sync_replicas > 0);
   };
+  // Even if writes need no replica, a failover needs one in the set.
+  const int for_failover = primary.durability.synchronous() && std::ranges::any_of(rest, CanConfirm) ? 1 : 0;
   return std::ssize(rest) >= primary.min_replicas &&
-         std::ranges::count_if(rest, confirms) >= primary.durability.min_sync_replicas;
+         std::ranges::count_if(rest, confirms) >= std::max(primary.durability.min_sync_replicas, for_failover);
 }
 
 std::string FailoverRefusal(const Shard& shard, const Member& replica) {

@@ -14,6 +14,9 @@ namespace tessera::cluster::shape {
 inline bool IsSynced(const Member* member) { return member->report->synced; }
 inline bool IsEligible(const Member* member) { return member->report->sync_eligible; }
 
+// Whether its primary may admit this replica to the in-sync set.
+inline bool CanConfirm(const Member* member) { return IsEligible(member) && member->report->durability.synchronous(); }
+
 // Names an option in which `node` promises less than `holder`. Empty if there is none.
 std::string WeakerDurability(const Member& node, const Member& holder);
 

@@ -34,6 +34,7 @@ struct Observation {
   std::string seeds_problem;
   bool has_join_secret = false;    // so every member belongs to this deployment
   colocation::Groups groups = {};  // of slots that belong on one shard
+  bool voters_change = false;      // the voters are being spread over the zones or hosts
   SlotSet unowned = {};            // as the cluster bus shows it
 };
 

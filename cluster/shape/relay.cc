@@ -13,7 +13,7 @@ namespace {
 auto DutiesIn(const Report& report) {
   return std::tie(report.name, report.zone, report.host, report.serves, report.replica, report.primary, report.slots,
                   report.synced, report.volunteers, report.accepts_writes, report.draining, report.busy,
-                  report.durability, report.sync_eligible);
+                  report.durability, report.sync_eligible, report.in_sync);
 }
 
 }  // namespace

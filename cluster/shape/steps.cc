@@ -95,7 +95,8 @@ class Rules {
                             &Rules::BalancePrimaries,
                             &Rules::GatherGroups,
                             &Rules::AwaitNodes,
-                            &Rules::AwaitWrites})
+                            &Rules::AwaitWrites,
+                            &Rules::AwaitFailoverReadiness})
       if (Finding finding = (this->*rule)()) return std::move(*finding);
     return {State::kDone, FindWeakerReplica()};
   }
@@ -440,6 +441,18 @@ class Rules {
       if (!shard.primary->report->serves)
         return Plan{State::kWorking, fmt::format("waiting for {} to serve its slots", label)};
     }
+    return {};
+  }
+
+  // After `done`, an operator may stop any node, or a whole zone.
+  Finding AwaitFailoverReadiness() const {
+    for (const Shard& shard : layout_.shards) {
+      const Members replicas = StayingReplicas(shard);
+      if (shard.primary->report->durability.synchronous() && std::ranges::any_of(replicas, CanConfirm) &&
+          std::ranges::none_of(replicas, [](const Member* member) { return member->report->in_sync; }))
+        return Plan{State::kWorking, fmt::format("waiting for {} to have a replica in sync", shard.primary->label)};
+    }
+    if (observation_.voters_change) return Plan{State::kWorking, "waiting for the voters to be spread"};
     return {};
   }
 

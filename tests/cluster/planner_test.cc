@@ -145,6 +145,15 @@ TEST_F(PlannerTest, IsNotDoneBeforeEveryPrimaryServes) {
   EXPECT_EQ(PlanFor(3).state, State::kWorking);
 }
 
+TEST_F(PlannerTest, IsNotDoneBeforeAFailoverWouldWork) {
+  observation_.voters_change = true;
+  EXPECT_EQ(PlanFor(3).state, State::kWorking);
+  observation_.voters_change = ReportOf(4).in_sync = false;
+  EXPECT_EQ(PlanFor(3).state, State::kDone);
+  ReplicateSynchronously();
+  EXPECT_EQ(PlanFor(3).detail, "waiting for node-1 to have a replica in sync");
+}
+
 TEST_F(PlannerTest, RepairsAlthoughItCannotShrink) {
   for (size_t primary = 0; primary < 3; ++primary) ReportOf(primary).data_bytes = 1000;
   ReportOf(0).capacity_bytes = 1400;
