@@ -385,6 +385,9 @@ class ShapeRun {
   // A zone or a machine stays away until the others serve all slots. In half of the runs the cluster is growing.
   void LosePlaceInPeace(std::string Host::* place) {
     if (!CouldSurvive(fleet_, place) || !FlawOfSurvival(fleet_, place).empty()) return;
+    // A synchronous shard elects no replica that does not confirm its writes.
+    for (int node = 0; node < size_ && in_sync_.target != 0; ++node)
+      if (!host(node).sync_eligible || host(node).in_sync.target == 0) return;
     const shape::Shape grown = {shape_.shards + 1, shape_.replicas};
     const int size = std::max(size_, grown.nodes() + (retired_ < 0 ? 0 : 1));
     const auto is_usual = [this](const Host& each) {
