@@ -67,7 +67,7 @@ struct Durability {
 inline constexpr std::string_view kComparesWithReplicas = "has restarted, and compares its data with its replicas";
 
 // A report of revision 0 comes from Tessera 0.1. It lacks the fields from `durability` on. Revision 1 comes from
-// Tessera 0.2 to 0.4, whose planners choose the spares by their names alone. Their nodes ignore Step::further, and
+// Tessera 0.2 and 0.3, whose planners choose the spares by their names alone. Their nodes ignore Step::further, and
 // Step::chosen in a claim.
 inline constexpr int kReportRevision = 2;
 
