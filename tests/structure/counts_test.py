@@ -26,7 +26,7 @@ COUNTS = {
         "protocol/error_kind.h",
     ),
     "holders of Services": (51, r"^ *(const )?Services[&*] services_?( = \w+)?;", "references to the components that the class needs"),
-    "direct calls of PeerClient": (15, r"peers_?\.(Call|CallAll|Connect)\(", "server/cluster/shards/shards.h"),
+    "direct calls of PeerClient": (14, r"peers_?\.(Call|CallAll|Connect)\(", "server/cluster/shards/shards.h"),
     "updates of a command's statistics": (1, r"stats\.Of\(|stats\.per_command\[", "server/execution/command_accounting.h"),
     "walks that follow SELECT": (1, r"selects_database\(\)\) db\b", "FollowSelect"),
     "walks of the queued commands": (8, r"(: |_of\()[\w.()]*transaction(\.|->)commands\b", "server/execution/footprint.h"),

@@ -183,7 +183,8 @@ std::string ShapeShell::DescribeMigrations() const {
 }
 
 void ShapeShell::FetchFunctions(const shape::Address& address) {
-  const auto done = [this](const PeerClient::Result& result) {
+  const auto done = [this](const std::vector<PeerClient::Result>& results) {
+    const PeerClient::Result& result = results.front();
     const std::unique_ptr<PeerCall> ended = std::move(functions_call_);
     const cluster::NodeView& me = services_.cluster->core().me();
     // A library that a client has loaded meanwhile on a node with slots must stay.
@@ -192,7 +193,7 @@ void ShapeShell::FetchFunctions(const shape::Address& address) {
     functions_failed_ms_ = loop_.now().mono_ms();
     if (functions_problem_.empty()) ReplaceFunctions(services_, result.replies.back().elements);
   };
-  functions_call_ = Call(address, {"CLUSTER", "SYNCPLAN", "FUNCTIONS"}, done);
+  functions_call_ = CallAll({{address, {"CLUSTER", "SYNCPLAN", "FUNCTIONS"}}}, done);
 }
 
 void ShapeShell::WarnOfMissingSecret() {
@@ -353,15 +354,13 @@ void ShapeShell::ResolveSeeds() {
   }
 }
 
-PeerClient::Request ShapeShell::RequestTo(const shape::Address& address, PeerClient::Command command) const {
-  return {.peer = {.host = address.ip, .port = address.port, .tls = services_.config.tls_cluster},
-          .commands = {std::move(command)},
-          .timeout_ms = kPlanRequestTimeoutMs};
-}
-
-std::unique_ptr<PeerCall> ShapeShell::Call(const shape::Address& address, PeerClient::Command command,
-                                           std::function<void(PeerClient::Result)> done) {
-  return services_.peers.Call(RequestTo(address, std::move(command)), std::move(done));
+std::unique_ptr<PeerCall> ShapeShell::CallAll(Calls calls, std::function<void(std::vector<PeerClient::Result>)> done) {
+  std::vector<PeerClient::Request> requests;
+  for (auto& [address, command] : calls)
+    requests.push_back({.peer = {.host = address.ip, .port = address.port, .tls = services_.config.tls_cluster},
+                        .commands = {std::move(command)},
+                        .timeout_ms = kPlanRequestTimeoutMs});
+  return services_.peers.CallAll(std::move(requests), std::move(done));
 }
 
 void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
@@ -371,9 +370,9 @@ void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
   const std::string nonce = RandomId();
   const std::string text = ToText(agent_->MakeRequest());
   const PeerClient::Command command = {"CLUSTER", "SYNCPLAN", "REPORT", text, nonce, Proof("request", nonce, text)};
-  std::vector<PeerClient::Request> requests;
-  for (const shape::Address& target : targets) requests.push_back(RequestTo(target, command));
-  call_ = services_.peers.CallAll(std::move(requests), [this, targets, nonce](const auto& results) {
+  Calls calls;
+  for (const shape::Address& target : targets) calls.emplace_back(target, command);
+  call_ = CallAll(std::move(calls), [this, targets, nonce](const auto& results) {
     std::vector<shape::Answer> answers;
     for (size_t i = 0; i < results.size(); ++i) {
       answers.push_back(ReadAnswer(results[i], nonce));
@@ -405,13 +404,13 @@ void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
       });
   if (orders.empty()) return Rest();
   std::vector<std::string> errors;
-  std::vector<PeerClient::Request> requests;
+  Calls calls;
   for (const shape::Order& order : orders) {
     if (order.request.step.node == services_.cluster->core().self()) {
       errors.push_back(TakeStep(ToText(order.request)));
     } else {
       // A step that arrives twice is refused the second time, so it is safe to use a pooled connection.
-      requests.push_back(RequestTo(order.address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order.request)}));
+      calls.push_back({order.address, {"CLUSTER", "SYNCPLAN", "STEP", ToText(order.request)}});
     }
   }
   auto done = [this, errors](const std::vector<PeerClient::Result>& results) mutable {
@@ -419,8 +418,8 @@ void ShapeShell::EndRound(const std::vector<shape::Answer>& answers) {
     agent_->OnOrdersAnswered(errors);
     Rest();
   };
-  if (requests.empty()) return done({});
-  call_ = services_.peers.CallAll(std::move(requests), std::move(done));
+  if (calls.empty()) return done({});
+  call_ = CallAll(std::move(calls), std::move(done));
 }
 
 void ShapeShell::Rest() {

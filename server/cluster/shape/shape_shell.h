@@ -20,6 +20,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "cluster/colocation/usage.h"
@@ -91,9 +92,8 @@ class ShapeShell {
   cluster::shape::Answer ReadAnswer(const PeerClient::Result& result, std::string_view nonce) const;
   void EndRound(const std::vector<cluster::shape::Answer>& answers);
   void Rest();
-  PeerClient::Request RequestTo(const cluster::shape::Address& address, PeerClient::Command command) const;
-  std::unique_ptr<PeerCall> Call(const cluster::shape::Address& address, PeerClient::Command command,
-                                 std::function<void(PeerClient::Result)> done);
+  using Calls = std::vector<std::pair<cluster::shape::Address, PeerClient::Command>>;
+  std::unique_ptr<PeerCall> CallAll(Calls calls, std::function<void(std::vector<PeerClient::Result>)> done);
 
   EventLoop& loop_;
   persistence::FileSystem& files_;
