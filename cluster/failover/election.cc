@@ -151,7 +151,14 @@ InSync::Candidacy Election::Candidacy() const {
 }
 
 bool Election::Elects(const std::set<NodeId>& votes) const {
-  return view_.rule().elects(view_.quorum(), votes, std::max(attempt_.needed, view_.quorum().majority()));
+  // The rule of the primaries only counts, and the votes may be from a list that has ended since the request.
+  std::set<NodeId> valid = votes;
+  if (attempt_.voters_version != view_.voters().version)
+    std::erase_if(valid, [this](const NodeId& id) {
+      const NodeView* voter = view_.nodes.Find(id);
+      return voter == nullptr || !Votes(*voter);
+    });
+  return view_.rule().elects(view_.quorum(), valid, std::max(attempt_.needed, view_.quorum().majority()));
 }
 
 // This node's request, or a vote for it, waits for a save. A new attempt would need the same saves again, and so would
