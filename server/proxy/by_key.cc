@@ -7,6 +7,7 @@
 #include "cluster/base/slot.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
+#include "server/cluster/routing/redirection.h"
 #include "server/config/config.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
