@@ -27,6 +27,17 @@ TEST_F(ReplicaPart, WinsWithAMajorityOfTheVotesOfItsEpoch) {
   EXPECT_EQ(AllOf<decide::TakeOver>(election.Advance()).at(0).epoch, 11);
 }
 
+TEST_F(ReplicaPart, ItsOwnVoteEndsWithTheListOfVoters) {
+  ListVoters("acd");
+  Node('b').flags |= kFail;
+  static_cast<void>(election.Advance());
+  Pass(kTimeout);
+  ASSERT_TRUE(Decides<decide::RequestVotes>(election.Advance()));
+  static_cast<void>(election.OnVote(Node('c'), 11));
+  view.nodes.SetVoters({.version = 4});
+  EXPECT_FALSE(Decides<decide::TakeOver>(election.Advance()));
+}
+
 TEST_F(ReplicaPart, PassesOnTheFailureOfItsPrimaryOnlyWhileThatDoesNotRespond) {
   Node('b').flags |= kFail;
   static_cast<void>(election.Advance());
