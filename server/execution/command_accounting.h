@@ -34,7 +34,8 @@ struct Tally {
 };
 
 // No other function updates a command's statistics.
-inline void AddToStatistics(Services& services, Session& session, const CommandRow& row, const Tally& tally) {
+[[gnu::always_inline]] inline void AddToStatistics(Services& services, Session& session, const CommandRow& row,
+                                                   const Tally& tally) {
   Stats::PerCommand& command = services.stats.Of(row);
   services.stats.commands_processed += tally.calls;
   session.commands += tally.calls;

@@ -134,6 +134,10 @@ inline Dispatcher::ReplyStart Dispatcher::StartReply(const Session& session) con
 
 // The state of a client's request between the steps of Execute.
 struct Dispatcher::Request {
+  // Without a constructor, the compiler would first fill the whole struct with zeros.
+  Request(Session& client, Argv words, int64_t now_ms, ReadRun* read_run, int64_t now_us, CommandTable::Result found)
+      : session(client), argv(words), wall_ms(now_ms), run(read_run), begin_us(now_us), command(found) {}
+
   Session& session;
   Argv argv;
   int64_t wall_ms;
@@ -143,7 +147,7 @@ struct Dispatcher::Request {
   const bool muted = session.muted();
   const protocol::OutputBuffer::Mark before =
       session.reply_mode == ReplyMode::kOn ? protocol::OutputBuffer::Mark() : session.out.End();
-  std::optional<ReplyStart> tracked = {};  // if the reply may have to wait for a commit
+  std::optional<ReplyStart> tracked;  // if the reply may have to wait for a commit
   bool shows_data = false;
 };
 
@@ -158,7 +162,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   const bool alone = !unit_.under_way();
   if (alone) services_.keyspace.SetNow(wall_ms);
   if (services_.client_limits.on() && services_.client_limits.Check(session)) return Outcome::kDone;
-  Request request = {session, argv, wall_ms, run, last_us_, services_.commands.Find(argv)};
+  Request request(session, argv, wall_ms, run, last_us_, services_.commands.Find(argv));
   Outcome outcome = Outcome::kDone;
   if (ExecutableRow(request.command, argv.size()) == nullptr) [[unlikely]] {
     TrackReply(request);

@@ -182,8 +182,9 @@ Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const st
                             (flags.has(kDenyOom) || (session.transaction.open && !row.has(kTransactionControl)));
   const bool uses_other_database = MayWriteOtherDatabase(session, flags);
   if (writes || lacks_memory || uses_other_database) {
-    const bool is_of_copy = copy_.mode() == copy::kReadOnlyMode && IsOfCopyOrMigration(session, row);
-    if (Error refusal = WriteRefusal({writes && is_client, lacks_memory, uses_other_database, &row, is_of_copy}))
+    // This spares an ordinary write the second look at the mode.
+    const bool passes_copy = copy_.mode() != copy::kReadOnlyMode || IsOfCopyOrMigration(session, row);
+    if (Error refusal = WriteRefusal({writes && is_client, lacks_memory, uses_other_database, &row, passes_copy}))
       return refusal;
   }
   if (row.has(kNeedsDisk) && is_client)
@@ -219,7 +220,7 @@ Error Gates::WriteRefusal(const Write& write) const {
   if (!write.changes_data) return {};
   if (MayRefuseWrites(services_)) [[unlikely]]
     if (Error refusal = RefusalOfAnyWrite(write.row)) return refusal;
-  return copy_.mode() == copy::kReadOnlyMode && !write.is_of_copy ? copy::kReadOnlyError : Error();
+  return !write.is_of_copy && copy_.mode() == copy::kReadOnlyMode ? copy::kReadOnlyError : Error();
 }
 
 // A new reason also belongs in MayRefuseWrites.
