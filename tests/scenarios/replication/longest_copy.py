@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -26,6 +27,9 @@ def write_after_a_snapshot(servers, eligible="yes"):
     outsider.call("CONFIG", "SET", "sync-eligible", eligible)
     primary.call("SET", KEY, 0)
     wait_until_in_sync(servers)
+    # The primary notices a new replica at its next tick. Until that is saved, the replica's copy does not count.
+    nodes_file = Path(primary.directory, "nodes.conf")
+    eventually(lambda: nodes_file.read_text().count("=all") == 2, 60, "the primary has saved that both replicas follow it")
     for server in servers:
         server.call("SAVE")
     with primary.client() as client:
