@@ -66,7 +66,7 @@ add_dependencies(unit_tests sim)
 tessera_test(sim LIBS tessera_sim)
 set_tests_properties(sim store PROPERTIES COST 500)
 # Every rare branch must be reached, for which some hundreds of runs are needed.
-add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 600 --keep-going --require-branches)
+add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 800 --keep-going --require-branches)
 add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-going)
 add_test(NAME sim_all_voters COMMAND sim --shape all-voters --seed 1 --seeds 100 --keep-going)
 add_test(NAME sim_zones COMMAND sim --shape zones --seed 1 --seeds 100 --keep-going)
