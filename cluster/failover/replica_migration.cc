@@ -15,11 +15,6 @@ Decisions ReplicaMigration::OnTick() {
   const NodeView& me = view_.me();
   const NodeView* mine = view_.nodes.PrimaryOf(me);
   if (mine == nullptr || !view_.state_ok || !view_.options.allow_replica_migration) return {};
-  // Most replicas are not spare, and need not look at the other shards.
-  if (std::ranges::count(view_.nodes.all(), mine->id, &NodeView::primary) < 2) {
-    orphaned_since_ms_.clear();
-    return {};
-  }
   std::map<NodeId, int> working;  // replicas, by primary
   int mine_reachable = 0;
   for (const NodeView* node : view_.nodes.all()) {
