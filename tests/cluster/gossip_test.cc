@@ -170,7 +170,9 @@ TEST(Gossip, NamesAllUnresponsiveNodesToRedisAndSomeInTurnToTessera) {
   b.dead.insert('d');
   b.Settle();
   const auto suspects_in_pong = [&b] {
-    const Message pong = b.SentOf(b.Deliver(b.From('b')), MessageType::kPong).at(0).message;
+    Message ping = b.From('b');
+    std::get<GossipBody>(ping.body).entries.push_back(b.About('a', kPrimary));  // else it would be told of all nodes
+    const Message pong = b.SentOf(b.Deliver(ping), MessageType::kPong).at(0).message;
     std::set<NodeId> suspects;
     for (const GossipEntry& entry : std::get<GossipBody>(pong.body).entries)
       if ((entry.flags & kPfail) != 0) suspects.insert(entry.id);
