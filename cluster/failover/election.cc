@@ -193,8 +193,11 @@ void Election::GiveUpLostRequest(bool yields) {
     attempt_.at_ms = std::max(attempt_.at_ms, view_.now);
     return;
   }
-  // Voters with a newer list have denied the request, and new voters have ignored it.
-  if (may_ask_again && attempt_.voters_version != view_.voters().version) attempt_.requested = false;
+  // Voters with a newer list have denied the request, and new voters have ignored it. But the votes that are on their
+  // way may suffice, and a new request would waste them.
+  if (may_ask_again && attempt_.voters_version != view_.voters().version &&
+      view_.now - attempt_.requested_ms >= kAskVotersAgainMs)
+    attempt_.requested = false;
   // Some voters may have missed the request, or could not vote yet. The others repeat their votes.
   const Millis patience_ms = kAskVotersAgainMs << std::min(attempt_.late_votes, kAskAgainDoublingsMax);
   const bool repeats = attempt_.prompt || manual_.primary_restarted();
