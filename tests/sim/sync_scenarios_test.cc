@@ -219,8 +219,9 @@ TEST(SyncScenario, ALongerCopyOfAnAbandonedHistoryDoesNotWin) {
     restart_in_sync_copies();
     w.mutable_config().log_sync = 1;
     w.Run(8 * kNodeTimeoutMs);
-    ASSERT_TRUE(w.core(0).in_sync().may_write);
-    ASSERT_GT(w.server(outsider).offset(), w.server(0).offset());
+    const int primary = ServesSlots(w.core(0).me()) ? 0 : member;  // the power failure may leave either with more
+    ASSERT_TRUE(w.core(primary).in_sync().may_write);
+    ASSERT_GT(w.server(outsider).offset(), w.server(primary).offset());
     restart_in_sync_copies();
     w.Restart(outsider);
     EXPECT_FALSE(AwaitPromotion(w, outsider));
