@@ -15,6 +15,7 @@
 #include <fmt/format.h>
 
 #include "cluster/base/slot.h"
+#include "cluster/saving/unsaved.h"
 #include "server/cluster/files/nodes_file.h"
 #include "server/records/log.h"
 #include "tests/fuzz/fuzz.h"
