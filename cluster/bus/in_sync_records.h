@@ -61,6 +61,8 @@ struct InSyncReport {
   uint64_t digest = 0;    // of all records of the sender
   bool complete = false;  // otherwise `records` has only the sender's own
   std::vector<InSyncRecord> records;
+  // Only to the sender's primary: the incarnation of that primary from which the sender last received data.
+  std::optional<uint64_t> followed;
 };
 
 class InSyncRecords {

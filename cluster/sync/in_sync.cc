@@ -51,7 +51,7 @@ InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
     record.on = primary != nullptr && primary->on;
     const Millis last_io_ms = view_.replication.primary == me.primary ? view_.replication.primary_last_io_ms : 0;
     if (record.on && followed_history_.Observe(primary->incarnation, view_.now, last_io_ms))
-      out.Add(decide::Save::kSoon);
+      out.Add(decide::Save::kDurably);
     if (candidacy) {
       record.role = RecordRole::kCandidate;
       record.term = *candidacy;
@@ -65,6 +65,7 @@ InSyncRecord InSync::WantedRecord(Candidacy candidacy, Decisions& out) {
   if (!goes_on) {
     set_ = {};
     Inherit(record.on ? followed : NodeId());
+    if (record.on) history_.BranchAt(record.incarnation);
     term_recorded_ = false;
     state_.reign += before.is_primary() ? 0 : 1;
   }
@@ -162,7 +163,8 @@ Decisions InSync::OnConfirmations(const Confirmations& confirmations) {
   return out;
 }
 
-// A replica with sync-eligible no confirms nothing, so only the bus shows that it receives the stream.
+// A replica with sync-eligible no confirms nothing, so only the bus shows that it receives the stream. An older
+// version does not report the incarnation that it follows.
 void InSync::NoticeProgress(const NodeView& sender, Decisions& out) {
   const bool is_current = sender.primary == view_.me().id && sender.copy.state == CopyState::kCurrent;
   const ReplicationOffset offset = is_current ? sender.offset : -1;
@@ -326,12 +328,15 @@ std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
   report.complete = known == peers_.end() || known->second.digest != report.digest;
   for (const auto& [id, record] : records_.all())
     if (report.complete || id == view_.me().id) report.records.push_back(record);
+  if (peer.id == view_.me().primary && peer.id == followed_) report.followed = followed_history_.incarnation();
   return report;
 }
 
 Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report, Candidacy candidacy) {
   Decisions out;
   NoticeProgress(sender, out);
+  if (report.followed && history_.Includes(*report.followed) && history_.OnFollows(sender.id))
+    out.Add(decide::Save::kDurably);
   Peer& peer = peers_[sender.id];
   peer.digest = report.digest;
   uint64_t own_version = 0;
@@ -384,7 +389,7 @@ bool InSync::IsLongerThanDamagedMembers(const NodeView& replica, const InSyncRec
   const NodeView* lost = view_.nodes.Find(primary.node);
   if (view_.options.in_group() || lost == nullptr || !lost->volume_lost || !replica.copy.caught_up()) return false;
   // Only the replica itself knows whether it has missed a restart or a failover.
-  if (&replica == &view_.me() && !followed_history_.IsOf(primary.incarnation)) return false;
+  if (&replica == &view_.me() && followed_history_.incarnation() != primary.incarnation) return false;
   return !primary.members.empty() && std::ranges::all_of(primary.members, [&](const auto& member) {
     const NodeView* node = view_.nodes.Find(member.first);
     const InSyncRecord* record = records_.Find(member.first);
@@ -548,12 +553,16 @@ void InSync::CompareWithOutsiders(const LoadedFiles& files, bool has_members, Co
   ReplicationOffset longest =
       comparison.longer != nullptr ? ComparableOffset(*comparison.longer) : files.offset.value_or(0);
   for (const NodeView* node : view_.nodes.all()) {
-    if (history_.EndFor(node->id) <= longest || node->shard_id != view_.me().shard_id) continue;
+    if (node == &view_.me() || node->shard_id != view_.me().shard_id) continue;
+    // Its first report may show that it has followed this node. A node whose disk hangs sends none.
+    const bool will_report =
+        !peers_.contains(node->id) && view_.now - node->created_ms <= view_.options.node_timeout_ms;
+    if (history_.EndFor(node->id) <= longest && !will_report) continue;
     comparison.histories_part |= has_members && node->gone;  // its files would count in a later election
     // A primary that was the only in-sync copy does not delay its clients for a process that has ended.
     if (node->is(kNoFailover | kPfail | kFail) || (node->gone && !has_members)) continue;
     const bool loads = node->copy.state == CopyState::kStarting || node->copy.state == CopyState::kLoading;
-    if (node->data_received_ms == 0 || node->gone || loads || node->primary != view_.me().id) {
+    if (will_report || node->data_received_ms == 0 || node->gone || loads || node->primary != view_.me().id) {
       comparison.answer_expected = true;
     } else if (node->copy.of_this_shard() && ComparableOffset(*node) > longest) {
       comparison.longer = node;
@@ -564,17 +573,18 @@ void InSync::CompareWithOutsiders(const LoadedFiles& files, bool has_members, Co
 
 void InSync::OnResumed(ReplicationOffset offset, Decisions& out) {
   resumes_at_.reset();
-  bool has_parted = false;
+  if (!own()->on || !own()->is_primary()) return;
+  history_.BranchAt(own()->incarnation);
   for (const NodeView* node : view_.nodes.all()) {
     const bool has_no_more = IsReachable(*node) && node->copy.of_this_shard() && node->copy.offset <= offset;
     if (node->is(kNoFailover) && IsReachable(*node) && std::min(node->copy.offset, history_.EndFor(node->id)) > offset)
       out.Add(
           Warning("Replica {} has more data, but may not take over (cluster-replica-no-failover). That data is lost",
                   NodeName(*node)));
-    if (!has_no_more) has_parted |= history_.PartAt(node->id, offset);
+    if (!has_no_more) history_.PartAt(node->id, offset);
   }
   // A new version of the record makes commits wait for the save.
-  if (has_parted) Publish(*own(), out);
+  Publish(*own(), out);
 }
 
 // The request may arrive after this primary has resumed writes. The replica must not win without those writes.

@@ -16,10 +16,8 @@ constexpr ReplicationOffset kOpenEnd = std::numeric_limits<ReplicationOffset>::m
 
 bool SharedHistory::OnFollows(const NodeId& replica) { return std::exchange(ends_[replica], kOpenEnd) != kOpenEnd; }
 
-bool SharedHistory::PartAt(const NodeId& replica, ReplicationOffset offset) {
-  if (EndFor(replica) <= offset) return false;
-  ends_[replica] = offset;
-  return true;
+void SharedHistory::PartAt(const NodeId& replica, ReplicationOffset offset) {
+  if (EndFor(replica) > offset) ends_[replica] = offset;
 }
 
 ReplicationOffset SharedHistory::EndFor(const NodeId& replica) const {
@@ -30,9 +28,11 @@ ReplicationOffset SharedHistory::EndFor(const NodeId& replica) const {
 void SharedHistory::AppendVariables(std::string& text) const {
   for (const auto& [id, end] : ends_)
     text += fmt::format(" sharedHistory {}={}", id.view(), end == kOpenEnd ? "all" : std::to_string(end));
+  if (branched_at_) text += fmt::format(" historyIncarnation {}", *branched_at_);
 }
 
 bool SharedHistory::ParseVariable(std::string_view name, std::string_view value) {
+  if (name == "historyIncarnation") return ParseNumber(value, branched_at_.emplace());
   if (name != "sharedHistory") return true;
   const std::string_view id = value.substr(0, value.find('='));
   if (!NodeId::IsValid(id) || id.size() == value.size()) return false;

@@ -186,6 +186,25 @@ TEST(SyncScenario, AReplicaOutsideTheSetWinsIfEveryInSyncCopyHasLostData) {
     });
 }
 
+TEST(SyncScenario, AReplicaWinsThatItsNewPrimaryHasNotSeenFollowing) {
+  for (const bool restarts_too : {false, true})
+    RunInGroup(2, {.target = 1, .min = 0}, [&](World& w) {
+      const int successor = InSyncReplica(w), outsider = 3 - successor;
+      KillWithData(w, 0);
+      ASSERT_TRUE(AwaitPromotion(w, successor));
+      const ReplicationOffset promoted_at = w.server(successor).offset();
+      w.mutable_config().log_sync = 0;
+      ASSERT_TRUE(Await(w, [&] { return w.server(outsider).offset() > promoted_at; }));
+      w.Crash(successor, World::Death::kPower);
+      ASSERT_EQ(w.server(successor).disk.durable.find("=all"), std::string::npos) << "the run does not reach its case";
+      w.Run(kNodeTimeoutMs / 4);
+      if (restarts_too) w.Crash(outsider, World::Death::kProcess);
+      for (const int n : {0, successor}) w.Restart(n);
+      w.Restart(outsider);
+      EXPECT_TRUE(AwaitPromotion(w, outsider));
+    });
+}
+
 TEST(SyncScenario, ARepeatedRequestToTakeOverKeepsTheElectionOnSlowDisks) {
   WorldConfig config = {.seed = 1};
   config.options.node_timeout_ms = 1000;
