@@ -269,7 +269,7 @@ void Fleet::Replicate(int node) {
   host.volume.offset = hosts[source].volume.offset;
 }
 
-// Connected replicas get a change at once. A real import waits for them too.
+// Connected replicas get a change at once.
 void Fleet::ChangeData(int node, const SlotSet& data) {
   Volume& volume = hosts[node].volume;
   volume.data = data;

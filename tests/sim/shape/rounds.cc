@@ -15,6 +15,15 @@ constexpr uint64_t kSlotBytes = 1000;
 
 bool AcceptsImport(const cluster::Core& core) { return !core.in_sync().on || core.in_sync().may_write; }
 
+// As the server's import requires (slot_replicas.h). These runs have no validity factor, so dead replicas count too.
+bool ReplicasConfirm(const Fleet& fleet, int primary) {
+  const cluster::Core& core = *fleet.hosts[primary].core;
+  return std::ranges::all_of(core.nodes(), [&](const auto& entry) {
+    const int replica = fleet.HostOf(entry.first);
+    return entry.second.primary != core.self() || (replica >= 0 && fleet.hosts[replica].linked_to == primary);
+  });
+}
+
 }  // namespace
 
 shape::Local Fleet::Describe(int node) const {
@@ -156,7 +165,7 @@ struct Fleet::Migration {
   int source, target;
   uint32_t source_run, target_run;
   Millis deadline_ms;
-  bool offered = false;
+  bool offered = false, confirmed = false;
   cluster::Core::Grant grant = {};
 };
 
@@ -228,9 +237,12 @@ void Fleet::GiveSlots(const std::shared_ptr<Migration>& job) {
     // The keys are there before the source offers the slots.
     if (!std::exchange(job->offered, true))
       ChangeData(job->target, target.volume.data | (source.volume.data & job->slots));
-    Operate(job->source, [&](cluster::Core& core, cluster::Effects& effects) {
-      error = core.GiveSlots(now(), job->slots, target.volume.id.view(), effects);
-    });
+    job->confirmed |= ReplicasConfirm(*this, job->target);
+    error = {ErrorCode::kTryAgain, "a replica lacks the keys"};
+    if (job->confirmed)
+      Operate(job->source, [&](cluster::Core& core, cluster::Effects& effects) {
+        error = core.GiveSlots(now(), job->slots, target.volume.id.view(), effects);
+      });
   }
   if (error.code() == ErrorCode::kTryAgain && now() < job->deadline_ms)
     return scheduler_.After(10, [this, job] { GiveSlots(job); });
