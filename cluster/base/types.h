@@ -2,6 +2,8 @@
 // Source: the Redis Cluster specification. Values only; no ownership, no thread.
 #pragma once
 
+#include <endian.h>
+
 #include <array>
 #include <bitset>
 #include <compare>
@@ -54,20 +56,28 @@ class NodeId {
   explicit NodeId(std::string_view text) { std::memcpy(bytes_.data(), text.data(), kLength); }
   static bool IsValid(std::string_view text) {
     if (text.size() != kLength) return false;
-    for (char c : text)
-      if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'))) return false;
-    return true;
+    // Digits and letters alternate at random, so a branch for each would be mispredicted.
+    uint8_t valid = 0;
+    for (size_t i = 0; i < kLength; ++i)
+      valid += (static_cast<uint8_t>(text[i] - '0') < 10) + (static_cast<uint8_t>(text[i] - 'a') < 6);
+    return valid == kLength;
   }
   bool empty() const { return bytes_[0] == 0; }
   std::string_view view() const { return {bytes_.data(), empty() ? 0 : kLength}; }
   std::string str() const { return std::string(view()); }
   bool operator==(const NodeId& other) const { return std::memcmp(bytes_.data(), other.bytes_.data(), kLength) == 0; }
   std::strong_ordering operator<=>(const NodeId& other) const {
-    if (bytes_[0] != other.bytes_[0]) return bytes_[0] <=> other.bytes_[0];  // ids are random: mostly decided here
+    if (Prefix() != other.Prefix()) return Prefix() <=> other.Prefix();  // ids are random: mostly decided here
     return std::memcmp(bytes_.data(), other.bytes_.data(), kLength) <=> 0;
   }
 
  private:
+  uint64_t Prefix() const {
+    uint64_t prefix = 0;
+    std::memcpy(&prefix, bytes_.data(), sizeof prefix);
+    return be64toh(prefix);
+  }
+
   std::array<char, kLength> bytes_;
 };
 

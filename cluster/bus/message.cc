@@ -178,6 +178,7 @@ std::string Encode(const Message& message) {
     }
     WriteExtensions(w, body.extensions);
   } else {
+    w.Reserve(kHeaderSize + NodeId::kLength);
     WriteHeader(w, h, 0, 0);
     if (const auto* fail = std::get_if<FailBody>(&message.body)) {
       w.Id(fail->node);

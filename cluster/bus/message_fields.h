@@ -2,6 +2,8 @@
 // cluster/message*.cc, which have the grammar.
 #pragma once
 
+#include <endian.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstdint>
@@ -26,32 +28,38 @@ static_assert(std::endian::native == std::endian::little);
 // Appends fields in order; offsets follow from the grammar in message.cc and are pinned by golden bytes in the tests.
 class FieldWriter {
  public:
-  void U8(uint8_t v) { out_.push_back(static_cast<char>(v)); }
+  void U8(uint8_t v) { Integer(v, 1); }
   void U16(uint16_t v) { Integer(v, 2); }
   void U32(uint32_t v) { Integer(v, 4); }
   void U64(uint64_t v) { Integer(v, 8); }
-  void Zeros(size_t n) { out_.append(n, '\0'); }
-  void Raw(std::string_view bytes) { out_.append(bytes); }
+  void Zeros(size_t n) { Extend(n); }
+  void Raw(std::string_view bytes) { Padded(bytes, bytes.size()); }
   void Id(const NodeId& id) { Padded(id.view(), NodeId::kLength); }
   // Text in a field of `size` bytes; what does not fit is cut.
-  void Padded(std::string_view text, size_t size) {
-    text = text.substr(0, size);
-    out_.append(text);
-    Zeros(size - text.size());
-  }
-  void Slots(const SlotSet& slots) { out_.append(reinterpret_cast<const char*>(&slots), kSlotBytes); }
+  void Padded(std::string_view text, size_t size) { text.copy(Extend(size), size); }
+  void Slots(const SlotSet& slots) { std::memcpy(Extend(kSlotBytes), &slots, kSlotBytes); }
   void PatchU32(size_t at, uint32_t v) {
     for (int i = 0; i < 4; ++i) out_[at + i] = static_cast<char>(v >> (24 - 8 * i));
   }
-  size_t size() const { return out_.size(); }
-  void Reserve(size_t n) { out_.reserve(n); }
-  std::string Take() { return std::move(out_); }
+  size_t size() const { return size_; }
+  void Reserve(size_t n) { out_.resize(std::max(n, out_.size())); }
+  std::string Take() {
+    out_.resize(size_);
+    return std::move(out_);
+  }
 
  private:
-  void Integer(uint64_t v, int bytes) {
-    for (int i = bytes - 1; i >= 0; --i) out_.push_back(static_cast<char>(v >> (8 * i)));
+  // Returns the next `n` bytes, which are zero.
+  char* Extend(size_t n) {
+    if (size_ + n > out_.size()) out_.resize(size_ + n);
+    return out_.data() + std::exchange(size_, size_ + n);
+  }
+  void Integer(uint64_t v, size_t bytes) {
+    const uint64_t big_endian = htobe64(v << (64 - 8 * bytes));
+    std::memcpy(Extend(bytes), &big_endian, bytes);
   }
   std::string out_;
+  size_t size_ = 0;  // of the part that is written
 };
 
 // Reads fields in order. The first read past the end, or an id that is none, makes it fail for good; reads then return
