@@ -35,6 +35,7 @@ struct NodeView {
   Millis claim_ms = 0;                   // when `claim` was set
 
   NodeId id;
+  FailureReports failure_reports;
   NodeId shard_id;
   std::string human_nodename;
   std::string zone;  // not saved, because Redis and older versions refuse a nodes.conf with it
@@ -52,12 +53,10 @@ struct NodeView {
   bool volume_lost = false;  // a new, empty node answers in its place
   Millis fail_since_ms = 0;
   Millis promoted_ms = 0;  // when this node learned that it has become a primary
-  SlotSet slots;           // of a primary
   LinkId inbound = 0;
   Millis inbound_created_ms = 0;
   std::string internal_secret;        // with which a node of Redis 8 logs in at another; otherwise empty
   bool knows_only_hostnames = false;  // Redis 7.0 logs every other extension
-  FailureReports failure_reports;
   // ---- its address (core/addresses.cc)
   bool proven = false;            // it has proven the cluster's secret to this process
   bool ordered = false;           // the handshake was started by CLUSTER MEET on this node
@@ -66,6 +65,8 @@ struct NodeView {
   Millis next_probe_ms = 0;       // by host name
   std::optional<Endpoint> claim;  // a reported new address; it is accepted unless the old one answers
   Millis refusal_noted_ms = 0;
+  SlotSet slots;  // of a primary; last, so that its 2 KB do not separate the other fields
+
   bool is(uint16_t flag) const { return flags & flag; }
 };
 

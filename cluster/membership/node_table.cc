@@ -1,20 +1,11 @@
 #include "cluster/membership/node_table.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "cluster/base/invariant.h"
 
 namespace tessera::cluster {
-namespace {
-
-// Prefixes have the order of their IDs.
-uint64_t PrefixOf(const NodeId& id) {
-  uint64_t prefix = 0;
-  for (const unsigned char digit : id.view().substr(0, sizeof prefix)) prefix = prefix << 8 | digit;
-  return prefix;
-}
-
-}  // namespace
 
 NodeId RandomNodeId(std::mt19937_64& random) {
   char text[NodeId::kLength];
@@ -25,12 +16,11 @@ NodeId RandomNodeId(std::mt19937_64& random) {
   return NodeId({text, sizeof text});
 }
 
-const NodeView* NodeTable::Find(const NodeId& id) const {
-  const uint64_t prefix = PrefixOf(id);
-  auto at = static_cast<size_t>(std::ranges::lower_bound(prefixes_, prefix) - prefixes_.begin());
-  for (; at < prefixes_.size() && prefixes_[at] == prefix; ++at)
-    if (index_[at]->id == id) return index_[at];
-  return nullptr;
+size_t NodeTable::BucketOf(const NodeId& id) const {
+  const size_t mask = buckets_.size() - 1;
+  size_t at = std::hash<NodeId>()(id) & mask;
+  while (buckets_[at] != nullptr && buckets_[at]->id != id) at = (at + 1) & mask;
+  return at;
 }
 
 const NodeView* NodeTable::SuccessorOf(const NodeView& primary) const {
@@ -48,9 +38,13 @@ NodeView& NodeTable::Add(const NodeId& id) {
   NodeView& node = entry->second;
   node.id = id;
   MarkVoter(node, voters_);
-  const auto at = std::ranges::lower_bound(index_, id, {}, &NodeView::id) - index_.begin();
-  index_.insert(index_.begin() + at, &node);
-  prefixes_.insert(prefixes_.begin() + at, PrefixOf(id));
+  const auto insert_into = [&node](std::vector<NodeView*>& index) {
+    index.insert(std::ranges::lower_bound(index, node.id, {}, &NodeView::id), &node);
+  };
+  insert_into(index_);
+  if (IsListedVoter(node)) insert_into(listed_);
+  buckets_[BucketOf(id)] = &node;
+  if (size() * kBucketsPerNode > buckets_.size()) RebuildIndex();
   return node;
 }
 
@@ -78,14 +72,17 @@ void NodeTable::Rename(const NodeView& node, const NodeId& id) {
 void NodeTable::SetVoters(const Voters& voters) {
   voters_ = voters;
   for (NodeView* node : index_) MarkVoter(*node, voters_);
+  RebuildIndex();
 }
 
 void NodeTable::RebuildIndex() {
   index_.clear();
-  prefixes_.clear();
+  listed_.clear();
+  buckets_.assign(std::bit_ceil(size()) * kBucketsPerNode, nullptr);
   for (auto& [id, node] : nodes_) {
     index_.push_back(&node);
-    prefixes_.push_back(PrefixOf(id));
+    if (IsListedVoter(node)) listed_.push_back(&node);
+    buckets_[BucketOf(id)] = &node;
   }
 }
 

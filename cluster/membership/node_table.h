@@ -34,7 +34,7 @@ class NodeTable {
   size_t size() const { return nodes_.size(); }
 
   // These return null if there is no such node.
-  const NodeView* Find(const NodeId& id) const;
+  const NodeView* Find(const NodeId& id) const { return buckets_[BucketOf(id)]; }
   NodeView* Find(const NodeId& id) { return Edit(std::as_const(*this).Find(id)); }
   NodeView* FindByText(std::string_view id) { return NodeId::IsValid(id) ? Find(NodeId(id)) : nullptr; }
   const NodeView* PrimaryOf(const NodeView& node) const { return node.primary.empty() ? nullptr : Find(node.primary); }
@@ -52,14 +52,20 @@ class NodeTable {
 
   const Voters& voters() const { return voters_; }
   void SetVoters(const Voters& voters);
-  Quorum quorum() const { return Quorum(index_, voters_); }
+  Quorum quorum() const { return Quorum(voters_.counts_primaries() ? index_ : listed_, voters_); }
 
  private:
+  static constexpr size_t kBucketsPerNode = 4;  // at least
+
+  // The bucket that has this node, or the empty one in which it belongs.
+  size_t BucketOf(const NodeId& id) const;
   void RebuildIndex();
 
   std::map<NodeId, NodeView> nodes_;
   std::vector<NodeView*> index_;    // faster to walk than the map, which happens many times a second
-  std::vector<uint64_t> prefixes_;  // of their IDs; every entry of gossip needs a search
+  std::vector<NodeView*> listed_;   // those in a list of voters
+  // A hash table with linear probing. Every entry of gossip needs a search.
+  std::vector<NodeView*> buckets_ = std::vector<NodeView*>(kBucketsPerNode);
   NodeView* me_ = nullptr;
   Voters voters_;
 };

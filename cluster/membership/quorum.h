@@ -17,9 +17,8 @@ namespace tessera::cluster {
 using NodeSpan = std::span<const NodeView* const>;
 
 inline bool ServesSlots(const NodeView& node) { return node.is(kPrimary) && node.slot_count > 0; }
-inline bool Votes(const NodeView& node) {
-  return node.in_voter_list || node.in_next_voter_list || (node.votes_with_slots && ServesSlots(node));
-}
+inline bool IsListedVoter(const NodeView& node) { return node.in_voter_list || node.in_next_voter_list; }
+inline bool Votes(const NodeView& node) { return IsListedVoter(node) || (node.votes_with_slots && ServesSlots(node)); }
 // Sets the fields that Votes() reads.
 void MarkVoter(NodeView& node, const Voters& voters);
 
@@ -31,7 +30,7 @@ struct Tally {
   bool reached() const { return agreeing >= needed(); }
 };
 
-// A view of the node table. It must not be kept while nodes are added or removed. A listed voter that is not in the
+// A view of the node table. It must not be kept while nodes or voters change. A listed voter that is not in the
 // table counts as one that never agrees.
 class Quorum {
  public:

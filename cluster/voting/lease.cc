@@ -18,8 +18,6 @@ constexpr int kDriftDivisor = 32;
 constexpr int kLeaseRenewalsMin = 2;
 constexpr int kVotersAtFullPace = 8;
 
-bool IsListedVoter(const NodeView& node) { return node.in_voter_list || node.in_next_voter_list; }
-
 }  // namespace
 
 Millis Lease::AnswersEndMs(bool with_provisional) const {
