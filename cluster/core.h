@@ -21,6 +21,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -82,8 +83,9 @@ struct Promises {
   uint64_t voters_version = 0;
   AgreementState agreement;
   std::map<NodeId, Millis> grants_ms;     // the duration of each lease that this node has granted, by its holder
-  std::map<NodeId, Epoch> config_epochs;  // of the other nodes, unless it is 0
-  std::set<NodeId> primaries;             // those that own slots
+  // These two are sorted.
+  std::vector<std::pair<NodeId, Epoch>> config_epochs;  // of the other nodes, unless it is 0
+  std::vector<NodeId> primaries;                        // those that own slots
   uint64_t records_digest = 0, own_record_version = 0;
 };
 
@@ -169,6 +171,8 @@ class Core {
   const NodeView& me() const;
   const NodeView* Find(std::string_view id) const;  // full id
   const std::map<NodeId, NodeView>& nodes() const;
+  // The same nodes in the same order, and faster to walk. It is valid until the next event or command.
+  std::span<const NodeView* const> all_nodes() const;
   bool ok() const;  // cluster_state
   // Whether no acquaintance is being made any more, here or by a node that joins: what CLUSTER MEET waits for.
   bool Acquainted() const;

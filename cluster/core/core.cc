@@ -198,9 +198,10 @@ Promises Core::Promised() const {
                        .grants_ms = impl_->grantor.Durations(),
                        .records_digest = impl_->in_sync.records_digest(),
                        .own_record_version = impl_->in_sync.own_record_version()};
-  for (const auto& [id, node] : nodes()) {
-    if (id != self() && node.config_epoch != 0) promises.config_epochs.emplace(id, node.config_epoch);
-    if (ServesSlots(node)) promises.primaries.insert(id);
+  for (const NodeView* node : all_nodes()) {
+    if (node->id != self() && node->config_epoch != 0)
+      promises.config_epochs.emplace_back(node->id, node->config_epoch);
+    if (ServesSlots(*node)) promises.primaries.push_back(node->id);
   }
   return promises;
 }
@@ -239,6 +240,7 @@ const NodeId& Core::self() const { return impl_->me().id; }
 const NodeView& Core::me() const { return impl_->me(); }
 const NodeView* Core::Find(std::string_view id) const { return impl_->nodes.FindByText(id); }
 const std::map<NodeId, NodeView>& Core::nodes() const { return impl_->nodes.by_id(); }
+NodeSpan Core::all_nodes() const { return impl_->nodes.all(); }
 bool Core::ok() const { return impl_->state_ok; }
 const NodeView* Core::OwnerOf(Slot slot) const { return impl_->owner[slot]; }
 const NodeView* Core::MigratingTo(Slot slot) const { return impl_->migrating_to[slot]; }
@@ -279,16 +281,16 @@ void Core::Impl::Traffic::Count(MessageType type, size_t size) {
 InfoFigures Core::Figures() const {
   const Impl& d = *impl_;
   InfoFigures figures;
-  for (const auto& [id, node] : d.nodes.by_id()) {
-    const auto slots = static_cast<size_t>(node.slot_count);
-    if (Failed(node)) {
+  for (const NodeView* node : all_nodes()) {
+    const auto slots = static_cast<size_t>(node->slot_count);
+    if (Failed(*node)) {
       figures.slots_fail += slots;
       ++figures.nodes_fail;
-      if (Votes(node)) ++figures.voters_fail;
-    } else if (Suspected(node)) {
+      if (Votes(*node)) ++figures.voters_fail;
+    } else if (Suspected(*node)) {
       figures.slots_pfail += slots;
       ++figures.nodes_pfail;
-      if (Votes(node)) ++figures.voters_pfail;
+      if (Votes(*node)) ++figures.voters_pfail;
     } else {
       figures.slots_ok += slots;
     }

@@ -63,10 +63,10 @@ void Core::Impl::SendEncoded(LinkId link, MessageType type, std::string bytes) {
 void Core::Impl::Broadcast(const Message& message) {
   if (hand_over.IsSilent()) return;
   std::string bytes;
-  for (const auto& [id, node] : nodes.by_id()) {
-    if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
+  for (const NodeView* node : nodes.all()) {
+    if (node->is(kMyself | kHandshake) || !node->outbound_connected) continue;
     if (bytes.empty()) bytes = Encode(message);
-    SendEncoded(node.outbound, message.header.type, bytes);
+    SendEncoded(node->outbound, message.header.type, bytes);
   }
 }
 
@@ -156,14 +156,14 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
 }
 
 void Core::Impl::BroadcastPong(PongTo whom, const std::vector<const NodeView*>& about) {
-  for (const auto& [id, node] : nodes.by_id()) {
-    if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
+  for (const NodeView* node : nodes.all()) {
+    if (node->is(kMyself | kHandshake) || !node->outbound_connected) continue;
     if (whom == PongTo::kSiblings) {
       bool sibling =
-          IsReplica(node) && !node.primary.empty() && (node.primary == me().id || node.primary == me().primary);
+          IsReplica(*node) && !node->primary.empty() && (node->primary == me().id || node->primary == me().primary);
       if (!sibling) continue;
     }
-    SendPing(node.outbound, MessageType::kPong, about);
+    SendPing(node->outbound, MessageType::kPong, about);
   }
 }
 

@@ -69,7 +69,8 @@ void Core::Impl::SetPrimary(NodeView* node, NodeView* primary) {
   if (NodeView* old = nodes.PrimaryOf(*node); old && old != primary) {
     node->primary = NodeId();
     // A primary that lost its last replica this way was left on purpose: it does not ask for another.
-    bool has_replicas = std::ranges::any_of(nodes.by_id(), [&](auto& e) { return e.second.primary == old->id; });
+    bool has_replicas =
+        std::ranges::any_of(nodes.all(), [&](const NodeView* other) { return other->primary == old->id; });
     if (!has_replicas) old->flags &= ~kMigrateTo;
   }
   node->primary = primary ? primary->id : NodeId();

@@ -183,10 +183,12 @@ std::string Core::NodesText(Millis, Audience who) const {
 }
 
 std::string Core::Impl::StateText() const {
+  constexpr size_t kUsualLineBytes = 200;
   std::string text;
-  for (const auto& [id, node] : nodes.by_id()) {
-    if (InHandshake(node)) continue;
-    AppendNodeLine(text, node, std::nullopt);
+  text.reserve(nodes.size() * kUsualLineBytes);
+  for (const NodeView* node : nodes.all()) {
+    if (InHandshake(*node)) continue;
+    AppendNodeLine(text, *node, std::nullopt);
     text += '\n';
   }
   fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch,
@@ -197,8 +199,8 @@ std::string Core::Impl::StateText() const {
   if (unclaimed.any()) text += " unclaimed " + RangesText(unclaimed);
   copy.AppendVariables(text);
   voter.AppendVariables(text);
-  for (const auto& [id, node] : nodes.by_id())
-    if (node.volume_lost) text += " volumeLost " + id.str();
+  for (const NodeView* node : nodes.all())
+    if (node->volume_lost) text += " volumeLost " + node->id.str();
   if (voters().version != 0) text += " voters " + voters().Text();
   electorate.AppendVariables(text);
   grantor.AppendVariables(text);

@@ -63,6 +63,7 @@ SlotSet Core::Unclaimed() const { return impl_->unclaimed & impl_->assigned; }
 
 SlotSet Core::InTransit() const {
   const Impl& d = *impl_;
+  if (!d.migrations.claiming() && !d.migrations.has_released() && !d.in_sync.in_use()) return {};
   return (d.migrations.claimed() | d.migrations.Released() | d.in_sync.transfers().held()) & d.me().slots;
 }
 

@@ -190,7 +190,7 @@ bool HeldEffects::MayBeProvisional(const Header& header, const Held& held) const
   const NodeView* peer = core_.Find(held.peer.view());
   if (peer == nullptr || (peer->abilities & kReadsProvisional) == 0) return false;
   // After a crash, this node would support the predecessor of a primary whose promotion it has not saved.
-  if (!saved_.primaries.contains(peer->id)) return false;
+  if (!std::ranges::binary_search(saved_.primaries, peer->id)) return false;
   return ServesSlots(*peer) && !peer->is(kPfail | kFail) && !HoldsUpdateFor(peer->id);
 }
 

@@ -5,14 +5,19 @@
 namespace tessera::cluster {
 namespace {
 
-// The keys that only one of the maps has, or that have different values.
-template <typename Map>
-std::set<typename Map::key_type> KeysThatDiffer(const Map& one, const Map& other) {
-  std::set<typename Map::key_type> keys;
-  for (const auto& [key, value] : one)
-    if (const auto found = other.find(key); found == other.end() || found->second != value) keys.insert(key);
-  for (const auto& [key, value] : other)
-    if (!one.contains(key)) keys.insert(key);
+// The keys that only one of the ranges has, or that have different values. Both have pairs in the order of their keys.
+template <typename Pairs>
+auto KeysThatDiffer(const Pairs& one, const Pairs& other) {
+  std::set<std::remove_const_t<typename Pairs::value_type::first_type>> keys;
+  for (auto a = one.begin(), b = other.begin(); a != one.end() || b != other.end();) {
+    if (a != one.end() && b != other.end() && *a == *b) {
+      ++a;
+      ++b;
+    } else {
+      auto& lower = b == other.end() || (a != one.end() && a->first < b->first) ? a : b;
+      keys.insert((lower++)->first);
+    }
+  }
   return keys;
 }
 

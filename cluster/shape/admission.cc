@@ -30,10 +30,9 @@ bool Agent::IsMember(const NodeId& id) const {
 bool Agent::IsReplaced(const NodeView& node) const {
   if (!IsDown(node)) return false;
   if (node.endpoint.hostname.empty()) return node.volume_lost || node.is(kNoAddress);
-  return std::ranges::any_of(core_.nodes(), [&](const auto& entry) {
-    const NodeView& other = entry.second;
-    return !IsDown(other) && other.endpoint.hostname == node.endpoint.hostname &&
-           (node.is(kNoAddress) || other.endpoint.bus_port == node.endpoint.bus_port);
+  return std::ranges::any_of(core_.all_nodes(), [&](const NodeView* other) {
+    return !IsDown(*other) && other->endpoint.hostname == node.endpoint.hostname &&
+           (node.is(kNoAddress) || other->endpoint.bus_port == node.endpoint.bus_port);
   });
 }
 

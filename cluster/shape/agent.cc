@@ -202,15 +202,15 @@ Report Agent::OwnReport(const Local& local) const {
   report.time_ms = local.now;
   report.coordinator = Coordinator();
   report.assigned_slots = 0;
-  for (const auto& [id, node] : core_.nodes()) {
-    if (node.is(kHandshake)) continue;
-    report.assigned_slots += node.slot_count;
-    if (IsDown(node)) {
-      report.unreachable.push_back(id);
+  for (const NodeView* node : core_.all_nodes()) {
+    if (node->is(kHandshake)) continue;
+    report.assigned_slots += node->slot_count;
+    if (IsDown(*node)) {
+      report.unreachable.push_back(node->id);
     } else {
-      report.members += DigestOfId(id);
+      report.members += DigestOfId(node->id);
     }
-    if (node.slot_count > 0) report.owners += DigestOfId(id);
+    if (node->slot_count > 0) report.owners += DigestOfId(node->id);
   }
   report.serves = core_.ok();
   report.replica = me.is(kReplica);

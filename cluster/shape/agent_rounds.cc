@@ -64,10 +64,10 @@ bool Agent::NeedsSeeds() const {
 
 uint64_t Agent::ViewDigest() const {
   uint64_t digest = 0;
-  for (const auto& [id, node] : core_.nodes()) {
-    if (node.is(kHandshake)) continue;
-    const uint64_t duties = DigestOfId(node.primary) + 2 * static_cast<uint64_t>(node.slot_count) + IsDown(node);
-    digest += (DigestOfId(id) | 1) * (2 * duties + 1);
+  for (const NodeView* node : core_.all_nodes()) {
+    if (node->is(kHandshake)) continue;
+    const uint64_t duties = DigestOfId(node->primary) + 2 * static_cast<uint64_t>(node->slot_count) + IsDown(*node);
+    digest += (DigestOfId(node->id) | 1) * (2 * duties + 1);
   }
   return digest;
 }
