@@ -295,11 +295,11 @@ void Core::Impl::NoticeNewcomerInPlaceOf(NodeView* node, const Received& r) {
 // False = no need: one is under way, or nobody could be there.
 bool Core::Impl::Probe(NodeView* node, const Endpoint& target, bool by_name) {
   if (!by_name && (target.ip.empty() || target.bus_port == 0 || SamePlace(target, me().endpoint))) return false;
-  size_t probes = 0;
-  for (const auto& [id, link] : links) {
-    if (!link.probe || now - link.created_ms > kProbeTimeoutMs) continue;
-    if (by_name ? link.by_name && link.node == node : !link.by_name && SamePlace(link.target, target)) return false;
-    if (++probes >= kProbesMax) return false;
+  size_t recent = 0;
+  for (const auto& [id, link] : probes) {
+    if (now - link->created_ms > kProbeTimeoutMs) continue;
+    if (by_name ? link->by_name && link->node == node : !link->by_name && SamePlace(link->target, target)) return false;
+    if (++recent >= kProbesMax) return false;
   }
   const LinkId id = next_link++;
   Link& link = links[id];
@@ -308,7 +308,7 @@ bool Core::Impl::Probe(NodeView* node, const Endpoint& target, bool by_name) {
   link.probe = true;
   link.by_name = by_name;
   link.target = target;
-  probing = true;
+  probes[id] = &link;
   Emit(OpenLink{id, node ? node->id : NodeId(), target.ip, target.bus_port, target.hostname, by_name});
   return true;
 }
@@ -370,6 +370,7 @@ void Core::Impl::ReceiveOnProbe(Received& r) {
   MoveTo(node, place);
   if (node->outbound) CloseLinkById(node->outbound);
   link.probe = link.by_name = false;
+  probes.erase(r.link_id);
   link.node = node;
   node->outbound = r.link_id;
   node->outbound_connected = true;
@@ -382,21 +383,18 @@ void Core::Impl::ReceiveOnProbe(Received& r) {
 
 void Core::Impl::EndOldProbes() {
   std::vector<LinkId> expired;
-  probing = false;
-  for (const auto& [id, link] : links) {
-    if (!link.probe) continue;
-    probing = true;
+  for (const auto& [id, link] : probes) {
     // A group cannot form without its probes, which take five round trips with TLS. On a starved machine the old probe
     // may still succeed while a new one is under way.
-    const Millis limit = link.member.empty() ? kProbeTimeoutMs : kProbeTimeoutMs * kMemberProbesAtOnce;
-    if (now - link.created_ms > limit) expired.push_back(id);
+    const Millis limit = link->member.empty() ? kProbeTimeoutMs : kProbeTimeoutMs * kMemberProbesAtOnce;
+    if (now - link->created_ms > limit) expired.push_back(id);
   }
   for (LinkId id : expired) CloseLinkById(id);
 }
 
 void Core::Impl::TickAddresses() {
   SettleClaims();
-  if (probing) EndOldProbes();
+  EndOldProbes();
   AskForProofs();
 
   bool missing = false, lately = false;

@@ -99,8 +99,8 @@ struct Core::Impl : ClusterView {
   std::map<LinkId, Link> links;
   std::vector<LinkId> strangers;  // inbound links whose node may be unknown, the oldest first
   LinkId next_link = 1;
-  // Whether `links` has to be searched at the next tick.
-  bool unproven_links = true, probing = true;
+  std::map<LinkId, const Link*> probes;  // those of `links`
+  bool unproven_links = true;            // `links` has to be searched at the next tick
   std::map<NodeId, Millis> met;      // when this process completed a handshake with the node
   bool own_address_guessed = false;  // see OwnAddress
   Millis wall_ahead_ms = 0;          // see Tick

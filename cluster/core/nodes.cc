@@ -295,6 +295,7 @@ void Core::Impl::DetachLink(LinkId id) {
       if (Votes(*node) && node->outbound_connected && !node->ping_sent_ms) SendPing(node->outbound, MessageType::kPing);
     }
   }
+  probes.erase(id);
   links.erase(it);
 }
 
