@@ -106,7 +106,8 @@ struct Core::Impl : ClusterView {
   Millis wall_ahead_ms = 0;          // see Tick
   Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0, next_late_report_ms = 0;
   int majority_at_tick = 0;
-  size_t gossip_cursor = 0;  // in the node table: the search for unresponsive nodes goes on from here
+  std::vector<const NodeView*> unresponsive;  // at the last tick
+  size_t gossip_cursor = 0;                   // the next message goes on from this one of them
   struct Traffic {
     std::array<uint64_t, kMessageTypeCount> messages{};
     BusBytes bytes;
@@ -276,6 +277,7 @@ struct Core::Impl : ClusterView {
   void PingPrimaryOrOldestOfFew();
   void ReportLatePrimary();
   void CheckNode(NodeView* node);
+  bool IsUnresponsive(const NodeView& node) const;
   bool IsLate(const NodeView& node) const;  // with its pong
   void AskWhoIsLate(NodeView* node, const NodeView& reporter);
   void IntroduceSelf(NodeView* node);

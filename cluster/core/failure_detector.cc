@@ -30,6 +30,9 @@ constexpr int kLate = 16;
 void Core::Impl::OnTick() {
   last_tick_ms = now;
   majority_at_tick = quorum().majority();
+  unresponsive.clear();
+  for (const NodeView* node : nodes.all())
+    if (IsUnresponsive(*node)) unresponsive.push_back(node);
   TickLinks();
   TickAddresses();
   if (now >= next_random_ping_ms) {
@@ -129,6 +132,14 @@ void Core::Impl::ReportLatePrimary() {
 
 bool Core::Impl::IsLate(const NodeView& node) const {
   return node.ping_sent_ms != 0 && now - node.ping_sent_ms > options.node_timeout_ms / kLate;
+}
+
+// Gossip prefers these nodes. Each suspicion is a vote for FAIL, and a late node may become one. A failed primary
+// without an address counts too, or a replica that missed the FAIL message would never replace it.
+bool Core::Impl::IsUnresponsive(const NodeView& node) const {
+  const bool late = IsLate(node) && !node.is(kNoAddress | kFail);
+  const bool vanished = Failed(node) && (node.volume_lost || (ServesSlots(node) && node.is(kNoAddress)));
+  return (Suspected(node) || late || vanished) && !InHandshake(node);
 }
 
 // Gossip repeats a report all the time. A replica reports its primary rarely, so that report counts at once.

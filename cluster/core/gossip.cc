@@ -88,15 +88,10 @@ std::vector<const NodeView*> Core::Impl::ChooseGossip(const NodeView* peer, cons
     if (!node->is(kHandshake | kNoAddress) && (node->outbound || node->slot_count != 0)) chosen.push_back(node);
     --fresh;
   }
-  // Each suspicion is a vote for FAIL, and a late node may become one.
-  // A failed primary without an address is included too, or a replica that missed the FAIL message would never replace it.
-  const NodeSpan all = std::as_const(nodes).all();
-  size_t left = is_limited ? kUnresponsiveEntriesMax : all.size();
-  for (size_t visited = 0; visited < all.size() && left != 0; ++visited) {
-    const NodeView* node = all[gossip_cursor = (gossip_cursor + 1) % all.size()];
-    const bool late = IsLate(*node) && !node->is(kNoAddress | kFail);
-    const bool vanished = Failed(*node) && (node->volume_lost || (ServesSlots(*node) && node->is(kNoAddress)));
-    if (!(Suspected(*node) || late || vanished) || InHandshake(*node) || is_chosen(node)) continue;
+  size_t left = is_limited ? kUnresponsiveEntriesMax : unresponsive.size();
+  for (size_t visited = 0; visited < unresponsive.size() && left != 0; ++visited) {
+    const NodeView* node = unresponsive[gossip_cursor = (gossip_cursor + 1) % unresponsive.size()];
+    if (!IsUnresponsive(*node) || is_chosen(node)) continue;
     chosen.push_back(node);
     --left;
   }

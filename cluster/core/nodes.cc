@@ -34,6 +34,7 @@ NodeView* Core::Impl::AddNode(const NodeId& id, uint16_t flags) {
 void Core::Impl::RemoveNode(NodeView* node) {
   CLUSTER_INVARIANT(node != &me());
   met.erase(node->id);
+  std::erase(unresponsive, node);
   migrating_to.CloseThoseOf(node);
   importing_from.CloseThoseOf(node);
   UnassignSlotsOf(node);
