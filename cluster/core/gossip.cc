@@ -136,8 +136,8 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
     }
     if (electorate.ReportsTo(*peer)) {
       x.voters = electorate.ReportFor(*peer, in_sync.IsRecorded());
-      // A first grant costs the peer a save, and only those of voters count.
-      if (type == MessageType::kPing && Votes(*peer)) x.voters->request = lease.Request();
+      // A first grant costs the peer a save, and only those of listed voters count.
+      if (type == MessageType::kPing && IsListedVoter(*peer)) x.voters->request = lease.Request();
       Apply(grantor.AddGrant(*peer, *x.voters));
     }
     if (peer->abilities != 0 && peer->shard_id == me().shard_id) x.failover = options.failover;
