@@ -10,6 +10,10 @@
 namespace tessera::cluster {
 namespace {
 
+// Work that visits every node is repeated after one millisecond for so many nodes, at the earliest.
+constexpr Millis kNodesPerMs = 16;
+constexpr size_t kLargeClusterNodes = 64;
+
 template <typename... Ts>
 struct Overloaded : Ts... {
   using Ts::operator()...;
@@ -38,8 +42,13 @@ void Core::Impl::AdvanceParts() {
     Apply(manual.CheckOffset());
     Apply(election.Advance());
   }
-  Apply(electorate.AdvanceAgreement());
-  if (voters().next) Apply(electorate.EndChangeIfSettled(in_sync.IsRecorded()));
+  // Some waits end with a message from any node, and their checks visit all nodes. A large cluster takes the messages
+  // of some milliseconds together, and each tick makes up for a skipped check. No check that stops writes is skipped.
+  const Millis pause_ms = static_cast<Millis>(nodes.size()) / kNodesPerMs;
+  const bool surveys = nodes.size() < kLargeClusterNodes || now >= next_survey_ms;
+  if (surveys) next_survey_ms = now + pause_ms;
+  if (surveys) Apply(electorate.AdvanceAgreement());
+  if (surveys && voters().next) Apply(electorate.EndChangeIfSettled(in_sync.IsRecorded()));
   if (options.in_group()) {
     me().member = group.OwnReport();
     Apply(group.TakeRole());
@@ -48,11 +57,11 @@ void Core::Impl::AdvanceParts() {
                                    .synchronous = in_sync.state().on,
                                    .successor_will_claim = in_sync.transfers().SuccessorWillClaim()}));
   Apply(lease.TrackRole());
-  Apply(lease.EndTransitions());
+  if (surveys || !voters().counts_primaries()) Apply(lease.EndTransitions());
   Apply(grantor.AnswerRequests([this](const NodeView& node) { return electorate.ReportsTo(node); }));
   Apply(hand_over.Advance());
-  CheckRestart(/*about_to_serve=*/false);
-  if (state_check_wanted) UpdateState();
+  if (surveys || !ServesSlots(me())) CheckRestart(/*about_to_serve=*/false);
+  if (state_check_wanted && (surveys || state_ok)) UpdateState();
   if (doubt_check_wanted) Apply(lease.CheckDoubt());
   if (joining.active() && (joining.IsOverdue() || KnownToAll())) {
     joining.End();
@@ -212,7 +221,6 @@ Millis Core::NextTick() const {
   if (IsReplica(d.me()) && d.election.due_ms() > d.last_tick_ms) next = std::min(next, d.election.due_ms());
   // Who has been silent for too long is suspected at that very moment: for so long writes stand still already.
   // A tick visits every node, so a large cluster takes the suspects of some milliseconds together.
-  constexpr Millis kNodesPerMs = 16;
   const Millis earliest = d.last_tick_ms + static_cast<Millis>(d.nodes.size()) / kNodesPerMs;
   for (const NodeView* node : d.nodes.all()) {
     if (node->ping_sent_ms == 0 || node->is(kMyself | kHandshake | kPfail | kFail)) continue;

@@ -105,6 +105,7 @@ struct Core::Impl : ClusterView {
   bool own_address_guessed = false;  // see OwnAddress
   Millis wall_ahead_ms = 0;          // see Tick
   Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0, next_late_report_ms = 0;
+  Millis next_survey_ms = 0;  // see AdvanceParts
   int majority_at_tick = 0;
   std::vector<const NodeView*> unresponsive;  // at the last tick
   size_t gossip_cursor = 0;                   // the next message goes on from this one of them

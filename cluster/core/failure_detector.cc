@@ -28,7 +28,7 @@ constexpr int kLate = 16;
 }  // namespace
 
 void Core::Impl::OnTick() {
-  last_tick_ms = now;
+  last_tick_ms = next_survey_ms = now;
   majority_at_tick = quorum().majority();
   unresponsive.clear();
   for (const NodeView* node : nodes.all())

@@ -8,6 +8,9 @@ namespace {
 
 // Just after a failover, the shard's own replicas are still on their way to the new primary.
 constexpr Millis kMigrationDelayMs = 5000;
+// A check counts the replicas of all primaries, so a large cluster skips most ticks.
+constexpr Millis kCheckPauseMs = 100;
+constexpr size_t kNodesPerCheckPause = 50;
 
 }  // namespace
 
@@ -15,6 +18,8 @@ Decisions ReplicaMigration::OnTick() {
   const NodeView& me = view_.me();
   const NodeView* mine = view_.nodes.PrimaryOf(me);
   if (mine == nullptr || !view_.state_ok || !view_.options.allow_replica_migration) return {};
+  if (view_.now < next_check_ms_) return {};
+  next_check_ms_ = view_.now + kCheckPauseMs * static_cast<Millis>(view_.nodes.size() / kNodesPerCheckPause);
   std::map<NodeId, int> working;  // replicas, by primary
   int mine_reachable = 0;
   for (const NodeView* node : view_.nodes.all()) {

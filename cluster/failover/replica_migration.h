@@ -22,6 +22,7 @@ class ReplicaMigration {
   const ClusterView& view_;
   const InSync& in_sync_;
   std::map<NodeId, Millis> orphaned_since_ms_;
+  Millis next_check_ms_ = 0;
 };
 
 }  // namespace tessera::cluster

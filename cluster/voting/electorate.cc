@@ -207,6 +207,7 @@ void Electorate::Reset() {
   agreement_ = {};
   wanted_.reset();
   progress_.clear();
+  others_confirmed_ = false;
 }
 
 // ---- the end of a change ----
@@ -218,19 +219,20 @@ Electorate::Progress Electorate::ProgressOf(const NodeView& node) const {
 
 Electorate::Progress Electorate::OwnProgress(bool recorded) const {
   const bool confirmed = !lease_.HasGrantsOfEarlierVoters() && recorded;
-  const auto may_rely_on_old_list = [&](const NodeView* node) {
-    if (node == &view_.me()) return ServesSlots(*node) && !confirmed;
-    // Under the default rule a lease needs no grant.
-    const bool has_lease = view_.voters().list.empty() ? ServesSlots(*node) : grantor_.IsGrantedTo(node->id);
-    return has_lease && !ProgressOf(*node).confirmed;
-  };
+  const bool all_confirmed = others_confirmed_ && (confirmed || !ServesSlots(view_.me()));
   const bool expired = view_.now - adopted_ms_ > view_.options.node_timeout_ms;
-  return {confirmed, view_.voters().next && (expired || std::ranges::none_of(view_.nodes.all(), may_rely_on_old_list))};
+  return {confirmed, view_.voters().next && (expired || all_confirmed)};
 }
 
-Decisions Electorate::EndChangeIfSettled(bool recorded) const {
+Decisions Electorate::EndChangeIfSettled(bool recorded) {
   const Voters& voters = view_.voters();
   if (!voters.next || adopted_ms_ == 0) return {};
+  others_confirmed_ = std::ranges::all_of(view_.nodes.all(), [&](const NodeView* node) {
+    if (node == &view_.me()) return true;
+    // Under the default rule a lease needs no grant.
+    const bool has_lease = voters.list.empty() ? ServesSlots(*node) : grantor_.IsGrantedTo(node->id);
+    return !has_lease || ProgressOf(*node).confirmed;
+  });
   const auto settled = [&](const NodeView& voter) {
     return (&voter == &view_.me() ? OwnProgress(recorded) : ProgressOf(voter)).settled;
   };

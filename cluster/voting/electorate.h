@@ -55,7 +55,7 @@ class Electorate {
   Decisions OnTick(std::optional<VoterChange> wanted);
   // After each event.
   Decisions AdvanceAgreement();
-  Decisions EndChangeIfSettled(bool recorded) const;
+  Decisions EndChangeIfSettled(bool recorded);
   // After the core has changed the list.
   Decisions OnAdopted();
   void Reset();
@@ -95,6 +95,7 @@ class Electorate {
   Millis next_ballot_ms_ = 0;  // 0: no change is wanted
   Millis next_spread_ms_ = 0;
   std::map<NodeId, Progress> progress_;  // of the current change
+  bool others_confirmed_ = false;        // all other holders of a lease, at the last EndChangeIfSettled
 };
 
 }  // namespace tessera::cluster
