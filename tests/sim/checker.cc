@@ -20,7 +20,7 @@ uint64_t BigEndian(std::string_view bytes, size_t at, size_t size) {
 }
 
 Epoch NumberAfter(const std::string& text, std::string_view word) {
-  size_t at = text.find(word);
+  size_t at = text.find(word, text.rfind("vars "));
   return at == std::string::npos ? 0 : std::strtoull(text.c_str() + at + word.size(), nullptr, 10);
 }
 
@@ -129,14 +129,22 @@ bool Checker::HoldsLease(int node) const {
 
 void Checker::CheckOnePrimary(int node) {
   if (voters_forced_ || !HoldsLease(node)) return;
-  const Core& core = world_.core(node);
-  for (int other = 0; other < world_.size(); ++other)
-    if (other != node && (core.options().in_group() || process(other).shard == core.me().shard_id) && HoldsLease(other))
+  for (const int other : nodes_by_shard_[process(node).shard])
+    if (other != node && HoldsLease(other))
       world_.Violate(fmt::format("n{} and n{} both hold the lease of their shard", node, other));
 }
 
+void Checker::TrackShard(int node) {
+  const Core& core = world_.core(node);
+  const cluster::NodeId shard = core.options().in_group() ? cluster::NodeId() : core.me().shard_id;
+  const std::optional<cluster::NodeId> before = std::exchange(process(node).shard, shard);
+  if (before == shard) return;
+  nodes_by_shard_[before].erase(node);
+  nodes_by_shard_[shard].insert(node);
+}
+
 void Checker::AfterStep(int node) {
-  process(node).shard = world_.core(node).me().shard_id;
+  TrackShard(node);
   CheckVoters(node);
   CheckOnePrimary(node);
   const Core& core = world_.core(node);
@@ -204,8 +212,8 @@ void Checker::RoleChanged(int node, Process& p) {
 
 std::vector<cluster::NodeId> Checker::Electorate(int node) const {
   std::vector<cluster::NodeId> voters;
-  for (auto& [id, view] : world_.core(node).nodes())
-    if (Votes(view)) voters.push_back(id);
+  for (const NodeView* view : world_.core(node).all_nodes())
+    if (Votes(*view)) voters.push_back(view->id);
   return voters;
 }
 

@@ -15,9 +15,11 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "cluster/core.h"
@@ -52,7 +54,7 @@ class Checker {
   };
   struct Process {
     std::string id;
-    cluster::NodeId shard;  // after its last step
+    std::optional<cluster::NodeId> shard;  // after its last step; empty in a group
     bool primary = true;
     cluster::Epoch config_epoch = 0;
     bool forced_role = false;
@@ -68,6 +70,7 @@ class Checker {
   void CheckPaceOfRequests(int node, cluster::Epoch epoch);
   void CheckVoters(int node);
   bool HoldsLease(int node) const;
+  void TrackShard(int node);
   void CheckOnePrimary(int node);
   void RoleChanged(int node, Process& p);
   std::vector<cluster::NodeId> Electorate(int node) const;  // as this node knows it
@@ -78,7 +81,8 @@ class Checker {
   World& world_;
   std::vector<Process> processes_;
   cluster::Millis paths_changed_ms_ = -1;
-  std::map<std::string, Identity> identities_;
+  std::unordered_map<std::optional<cluster::NodeId>, std::set<int>> nodes_by_shard_;
+  std::unordered_map<std::string, Identity> identities_;
   // A group forgets its votes when a majority of its voters loses their volumes. The first part of the key tells the
   // electorates apart, and is empty in a cluster.
   std::map<std::pair<std::string, cluster::Epoch>, std::string> winners_;

@@ -59,6 +59,9 @@ tessera::sim::LifeResult RunOne(Kind kind, uint64_t seed, bool trace, uint32_t t
 
 }  // namespace
 
+// For jemalloc. A large cluster reads gigabytes at random, which is faster with huge pages.
+const char* malloc_conf = "thp:always";
+
 int main(int argc, char** argv) {
   uint64_t seed = 1, seeds = 1, seconds = 0, failed = 0;
   bool trace = false, keep_going = false, require_branches = false;

@@ -3,6 +3,18 @@
 #include "cluster/bus/message.h"
 
 namespace tessera::sim {
+namespace {
+
+// A run must not depend on the order of a hash table.
+template <typename Key, typename Value>
+std::vector<Value> InOrderOfKeys(const std::unordered_map<Key, Value>& table) {
+  std::vector<Value> values;
+  values.reserve(table.size());
+  for (const auto& [key, value] : std::map<Key, Value>(table.begin(), table.end())) values.push_back(value);
+  return values;
+}
+
+}  // namespace
 
 Network::Network(Scheduler& scheduler, Random& random, Hosts& hosts, int node_count)
     : scheduler_(scheduler),
@@ -10,13 +22,15 @@ Network::Network(Scheduler& scheduler, Random& random, Hosts& hosts, int node_co
       hosts_(hosts),
       node_count_(node_count),
       paths_(static_cast<size_t>(node_count * node_count)),
-      base_latency_ms_(random.Between(0, 4)) {}
+      base_latency_ms_(random.Between(0, 4)),
+      connections_(static_cast<size_t>(node_count)),
+      ends_(static_cast<size_t>(node_count)) {}
 
 Network::ConnectionPtr Network::Find(int node, LinkId link, int* side) const {
-  auto end = ends_.find({node, link});
-  if (end == ends_.end()) return nullptr;
+  auto end = ends_[node].find(link);
+  if (end == ends_[node].end()) return nullptr;
   *side = end->second.second;
-  return connections_.at(end->second.first);
+  return end->second.first;
 }
 
 void Network::Dial(int node, LinkId link, const std::string& ip, uint16_t bus_port) {
@@ -28,8 +42,9 @@ void Network::Dial(int node, LinkId link, const std::string& ip, uint16_t bus_po
   c->link[0] = link;
   c->ip[0] = hosts_.Address(node);
   c->ip[1] = ip;
-  connections_[c->id] = c;
-  ends_[{node, link}] = {c->id, 0};
+  for (const int party : c->node)
+    if (party >= 0) connections_[party][c->id] = c;
+  ends_[node][link] = {c, 0};
   if (c->node[1] >= 0) Push(c, 0, Kind::kSyn);  // an address nobody has never answers
 }
 
@@ -67,10 +82,7 @@ int Network::PeerOf(int node, LinkId link) const {
 }
 
 void Network::ProcessDied(int node, bool power_lost) {
-  std::vector<std::pair<ConnectionPtr, int>> mine;
-  for (auto it = ends_.lower_bound({node, 0}); it != ends_.end() && it->first.first == node; ++it)
-    mine.emplace_back(connections_.at(it->second.first), it->second.second);
-  for (auto& [c, side] : mine) {
+  for (const auto& [c, side] : InOrderOfKeys(ends_[node])) {
     if (!power_lost && c->node[1] >= 0) Push(c, side, Kind::kReset);
     c->silent[side] = power_lost;
     EndClosed(c, side);
@@ -80,8 +92,10 @@ void Network::ProcessDied(int node, bool power_lost) {
 void Network::EndClosed(const ConnectionPtr& c, int side) {
   c->closed[side] = true;
   c->open[side] = false;
-  ends_.erase({c->node[side], c->link[side]});
-  if (c->closed[0] && (c->closed[1] || c->node[1] < 0)) connections_.erase(c->id);
+  ends_[c->node[side]].erase(c->link[side]);
+  if (!c->closed[0] || (!c->closed[1] && c->node[1] >= 0)) return;
+  for (const int party : c->node)
+    if (party >= 0) connections_[party].erase(c->id);
 }
 
 void Network::Push(const ConnectionPtr& c, int side, Kind kind, std::string bytes) {
@@ -141,7 +155,7 @@ void Network::Arrive(const ConnectionPtr& c, int side, Segment segment) {
     case Kind::kAccept:
       c->link[1] = hosts_.NewInboundLink(node);
       c->open[1] = true;
-      ends_[{node, c->link[1]}] = {c->id, 1};
+      ends_[node][c->link[1]] = {c, 1};
       hosts_.OnAccepted(node, c->link[1]);
       break;
     case Kind::kSynAck:
@@ -149,7 +163,7 @@ void Network::Arrive(const ConnectionPtr& c, int side, Segment segment) {
       hosts_.OnOpened(node, c->link[0]);
       break;
     case Kind::kData:
-      c->from[1 - side].received += segment.bytes;
+      c->from[1 - side].received = std::move(segment.bytes.insert(0, c->from[1 - side].received));
       Frames(c, side);
       break;
     case Kind::kReset: {
@@ -178,10 +192,7 @@ void Network::Frames(const ConnectionPtr& c, int side) {
 }
 
 void Network::Pump(int node) {
-  std::vector<ConnectionPtr> all;
-  for (auto& [id, c] : connections_)
-    if (c->node[0] == node || c->node[1] == node) all.push_back(c);
-  for (auto& c : all)
+  for (const ConnectionPtr& c : InOrderOfKeys(connections_[node]))
     for (int side : {0, 1})
       if (c->node[1] >= 0) PumpStream(c, side);
 }
@@ -202,11 +213,8 @@ void Network::Stall(int from, int to, Millis duration) {
 }
 
 bool Network::CutOne(int node) {
-  std::vector<std::pair<ConnectionPtr, int>> mine;
-  for (auto it = ends_.lower_bound({node, 0}); it != ends_.end() && it->first.first == node; ++it) {
-    ConnectionPtr c = connections_.at(it->second.first);
-    if (c->open[0] && c->open[1]) mine.emplace_back(c, it->second.second);
-  }
+  std::vector<End> mine = InOrderOfKeys(ends_[node]);
+  std::erase_if(mine, [](const End& end) { return !end.first->open[0] || !end.first->open[1]; });
   if (mine.empty()) return false;
   ConnectionPtr c = mine[random_.Below(static_cast<int64_t>(mine.size()))].first;
   for (int side : {0, 1}) {

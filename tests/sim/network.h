@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "cluster/core.h"
@@ -90,6 +91,7 @@ class Network {
     Stream from[2];
   };
   using ConnectionPtr = std::shared_ptr<Connection>;
+  using End = std::pair<ConnectionPtr, int>;  // and the side
   struct Path {
     bool blocked = false;
     Millis stalled_until = 0;
@@ -112,8 +114,9 @@ class Network {
   uint64_t next_id_ = 1;
   Millis base_latency_ms_;
   std::optional<Millis> steady_latency_ms_;
-  std::map<uint64_t, ConnectionPtr> connections_;
-  std::map<std::pair<int, LinkId>, std::pair<uint64_t, int>> ends_;  // (node, link) -> (connection, side)
+  // For each node.
+  std::vector<std::unordered_map<uint64_t, ConnectionPtr>> connections_;  // by their ID
+  std::vector<std::unordered_map<LinkId, End>> ends_;
 };
 
 }  // namespace tessera::sim

@@ -4,6 +4,7 @@
 #include <cassert>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <queue>
 #include <random>
 #include <vector>
@@ -31,33 +32,24 @@ class Scheduler {
  public:
   Millis now() const { return now_; }
   void After(Millis delay, std::function<void()> task) { At(now_ + delay, std::move(task)); }
-  void At(Millis when, std::function<void()> task) {
-    queue_.push({when < now_ ? now_ : when, sequence_++, std::move(task)});
-  }
-  bool HasTaskBefore(Millis limit) const { return !queue_.empty() && queue_.top().when <= limit; }
+  void At(Millis when, std::function<void()> task) { tasks_[when < now_ ? now_ : when].push(std::move(task)); }
+  bool HasTaskBefore(Millis limit) const { return !tasks_.empty() && tasks_.begin()->first <= limit; }
   void RunOne() {
-    assert(!queue_.empty());
-    Task task = std::move(const_cast<Task&>(queue_.top()));
-    queue_.pop();
-    now_ = task.when;
-    task.run();
+    assert(!tasks_.empty());
+    auto& [when, due] = *tasks_.begin();
+    now_ = when;
+    const std::function<void()> task = std::move(due.front());
+    due.pop();
+    if (due.empty()) tasks_.erase(tasks_.begin());
+    task();
   }
   void AdvanceTo(Millis when) {
     if (when > now_) now_ = when;
   }
 
  private:
-  struct Task {
-    Millis when;
-    uint64_t sequence;
-    std::function<void()> run;
-    bool operator<(const Task& other) const {
-      return when != other.when ? when > other.when : sequence > other.sequence;
-    }
-  };
-  std::priority_queue<Task> queue_;
+  std::map<Millis, std::queue<std::function<void()>>> tasks_;
   Millis now_ = 0;
-  uint64_t sequence_ = 0;
 };
 
 }  // namespace tessera::sim

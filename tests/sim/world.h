@@ -10,6 +10,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "cluster/core.h"
@@ -396,8 +397,8 @@ class World : private Hosts {
   Network network_;
   Checker checker_;
   History history_;
-  std::map<NodeId, int> nodes_by_id_;  // also of earlier processes
-  mutable std::map<std::string, int> last_seen_at_;  // by IP address
+  std::unordered_map<NodeId, int> nodes_by_id_;                // also of earlier processes
+  mutable std::unordered_map<std::string, int> last_seen_at_;  // by IP address
   std::vector<Slot> tracked_slots_;
   std::array<int8_t, cluster::kSlotCount> tracked_index_;
   bool operator_acts_ = false;

@@ -91,7 +91,7 @@ void Fleet::Start(int node, bool new_address) {
     return Violate("nodes.conf cannot be loaded: " + error.text());
   if (!volume.secret.empty()) host.core->LoadSecret(volume.secret);
   volume.id = host.core->self();
-  nodes_by_id_[volume.id] = node;
+  nodes_by_id_[volume.id] = nodes_by_name_[host.name] = node;
   Trace(node, fmt::format("starts as {} at {}", volume.id.view(), host.ip));
   host.agent.emplace(*host.core, volume.saved, host.configured, now());
   if (const std::string old = cluster::AddressToCheck(*host.core); !old.empty() && old != host.ip)
@@ -197,9 +197,7 @@ void Fleet::CarryOut(int node, cluster::Effects effects) {
       host.traffic.message_bytes += send->bytes.size();
       network_.Send(node, send->link, std::move(send->bytes));
     } else if (const auto* open = std::get_if<cluster::OpenLink>(&effect)) {
-      std::string ip = open->ip;
-      const auto named = open->by_name ? std::ranges::find(hosts, open->hostname, &Host::name) : hosts.end();
-      if (named != hosts.end()) ip = named->ip;
+      const std::string& ip = open->by_name ? hosts[nodes_by_name_.at(open->hostname)].ip : open->ip;
       network_.Dial(node, open->link, ip, open->bus_port);
     } else if (const auto* close = std::get_if<cluster::CloseLink>(&effect)) {
       network_.Close(node, close->link);

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "cluster/shape/agent.h"
@@ -168,7 +169,7 @@ class Fleet : private Hosts {
   Scheduler scheduler_;
   Network network_;
   int addresses_given_ = 0;
-  std::map<std::string, int> nodes_by_ip_;
+  std::unordered_map<std::string, int> nodes_by_ip_, nodes_by_name_;
   std::map<NodeId, int> nodes_by_id_;  // also of lost volumes
   uint64_t functions_loaded_ = 0;
 };
