@@ -12,6 +12,7 @@ namespace tessera::sim {
 namespace {
 
 constexpr Millis kDefaultTimeoutMs = 15'000, kPhaseMsMax = 600'000;
+constexpr int kStartsPerMs = 4;
 constexpr Millis kIdlePhaseMs = 10'000;
 // In one phase, on average. One round in which all nodes query each other would exceed it from 60 nodes on.
 constexpr uint64_t kRequestsOfOtherNodesMax = 40;
@@ -73,8 +74,12 @@ class LargeShape {
 
   int FirstSlotOf(int shard) const { return shard * cluster::kSlotCount / shape_.shards; }
 
+  // If all nodes started in one instant, a message would be in flight on each of a million links.
   void StartAll() {
-    for (int node = 0; node < shape_.nodes(); ++node) fleet_.Start(node, /*new_address=*/false);
+    for (int node = shape_.nodes() - 1; node >= 0; --node) {  // a primary that starts waits for its replicas
+      fleet_.Start(node, /*new_address=*/false);
+      if (node % kStartsPerMs == 0) fleet_.Run(1);
+    }
   }
 
   void AwaitShape() {
