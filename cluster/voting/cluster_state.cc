@@ -24,6 +24,8 @@ std::optional<Note> ClusterState::Check(bool joined_recently) {
     return std::nullopt;
 
   int unserved = kSlotCount - static_cast<int>(view_.assigned.count());
+  // A shape may wait long for its last node. It has no voters meanwhile, but no node is cut off from a failover.
+  if (view_.options.has_shape && unserved == kSlotCount) forming_until_ms_ = now + view_.options.node_timeout_ms;
   size_ = 0;
   for (const NodeView* node : view_.nodes.all()) {
     if (Failed(*node)) unserved += node->slot_count;
@@ -47,7 +49,7 @@ std::optional<Note> ClusterState::Check(bool joined_recently) {
                    reachable.voters, view_.rule().noun);
   if (!granted) return Warning("Cluster state changed: fail (no majority of the voters grants this node the lease)");
   if (!ok) return Warning("Cluster state changed: fail ({} slots unassigned or owned by a failed node)", unserved);
-  const Millis delay = only_listed ? kNewsAfterMinorityMs : RejoinDelayMs(view_.options);
+  const Millis delay = only_listed || now < forming_until_ms_ ? kNewsAfterMinorityMs : RejoinDelayMs(view_.options);
   if (primary && now - lease_.minority_ms() < delay) return std::nullopt;
   return Notice("Cluster state changed: ok");
 }

@@ -29,6 +29,7 @@ class ClusterState {
   Lease& lease_;
   Millis first_check_ms_ = 0;
   int size_ = 1;
+  Millis forming_until_ms_ = 0;
 };
 
 }  // namespace tessera::cluster
