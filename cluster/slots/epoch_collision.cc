@@ -26,7 +26,8 @@ bool EpochCollision::ShouldRaiseEpoch(const NodeView& other, bool joined_recentl
     epoch_ = me.config_epoch;
     seen_ms_ = view_.now;
   }
-  if (me.slot_count == 0) return true;
+  // In a shape, a node gets a new epoch with its first slots. Each earlier one would only make all nodes save.
+  if (me.slot_count == 0) return !view_.options.has_shape;
   // A successor by TAKEOVER ignores the lease, but a majority that answers newer pings would report it.
   if (!joined_recently && (lease_.MayBeReplaced() || !lease_.MajorityAnsweredSince(seen_ms_ + 1))) return false;
   // A node that joins with slots may not have met their real owner yet.

@@ -34,5 +34,7 @@ TEST_F(Forming, ServesSoonAfterTheLastNodeHasStarted) {
   EXPECT_TRUE(fleet_.RunUntil(4000, [this] { return ServesAllSlots(fleet_); })) << fleet_.violation;
 }
 
+TEST_F(Forming, EmptyNodesUseNoEpochs) { EXPECT_EQ(fleet_.hosts[0].core->current_epoch(), 0u); }
+
 }  // namespace
 }  // namespace tessera::sim
