@@ -163,16 +163,6 @@ Decisions InSync::OnConfirmations(const Confirmations& confirmations) {
   return out;
 }
 
-// A replica with sync-eligible no confirms nothing, so only the bus shows that it receives the stream. An older
-// version does not report the incarnation that it follows.
-void InSync::NoticeProgress(const NodeView& sender, Decisions& out) {
-  const bool is_current = sender.primary == view_.me().id && sender.copy.state == CopyState::kCurrent;
-  const ReplicationOffset offset = is_current ? sender.offset : -1;
-  const bool has_advanced = offset > std::exchange(peers_[sender.id].offset, offset).value_or(offset);
-  if (has_advanced && state_.on && !view_.loading && !view_.restart && history_.OnFollows(sender.id))
-    out.Add(decide::Save::kDurably);
-}
-
 // ---- recording ----
 
 // Replies from different epochs do not add up: a voter may have been replaced in between.
@@ -334,7 +324,6 @@ std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
 
 Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report, Candidacy candidacy) {
   Decisions out;
-  NoticeProgress(sender, out);
   if (report.followed && history_.Includes(*report.followed) && history_.OnFollows(sender.id))
     out.Add(decide::Save::kDurably);
   Peer& peer = peers_[sender.id];

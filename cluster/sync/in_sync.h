@@ -123,8 +123,6 @@ class InSync {
     // The version of this node's record that the peer has stored, and the peer's current epoch when it reported that.
     uint64_t version = 0;
     Epoch epoch = 0;
-    // As last reported; -1 unless the peer was a replica of this node that had caught up.
-    std::optional<ReplicationOffset> offset;
   };
 
   const InSyncRecord* own() const;
@@ -132,7 +130,6 @@ class InSync {
   void Inherit(const NodeId& predecessor);
   void AddInherited(InSyncMembers& members) const;
   ReplicationOffset ComparableOffset(const NodeView& node) const;
-  void NoticeProgress(const NodeView& sender, Decisions& out);
   void CompareWithOutsiders(const LoadedFiles& files, bool has_members, CopyComparison& comparison) const;
   void OnResumed(ReplicationOffset offset, Decisions& out);
   bool IsLongerThanDamagedMembers(const NodeView& replica, const InSyncRecord& primary) const;
