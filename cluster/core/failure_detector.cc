@@ -145,8 +145,11 @@ bool Core::Impl::IsUnresponsive(const NodeView& node) const {
 // Gossip repeats a report all the time. A replica reports its primary rarely, so that report counts at once.
 void Core::Impl::AskWhoIsLate(NodeView* node, const NodeView& reporter) {
   if (!node->outbound_connected || node->ping_sent_ms) return;
-  const Millis pause_ms = options.node_timeout_ms / (reporter.primary == node->id ? kLate : kLeaseRenewalsMax);
-  if (now - links.at(node->outbound).last_ping_ms > pause_ms) SendPing(node->outbound, MessageType::kPing);
+  // last_ping_ms includes pongs, which start no timeout.
+  const bool is_due = reporter.primary == node->id
+                          ? now - LastAnswerMs(*node) > options.node_timeout_ms / kLate
+                          : now - links.at(node->outbound).last_ping_ms > options.node_timeout_ms / kLeaseRenewalsMax;
+  if (is_due) SendPing(node->outbound, MessageType::kPing);
 }
 
 void Core::Impl::CheckNode(NodeView* node) {
