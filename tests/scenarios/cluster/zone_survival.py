@@ -1,5 +1,7 @@
 """A cluster with a declared shape in three zones survives the loss of any one."""
 
+from collections import Counter
+
 import pytest
 
 from support.cluster_client import ClusterClient
@@ -54,8 +56,7 @@ def assert_nothing_is_lost(cluster, writer):
     client.close()
 
 
-def lose_and_regain(cluster, writer, zone):
-    lost = kill_zone(cluster, zone)
+def fail_over_and_regain(cluster, writer, lost):
     wait_for_failover(cluster, lost)
     assert_nothing_is_lost(cluster, writer)
     for server in lost:
@@ -78,13 +79,16 @@ def test_loses_each_zone_and_no_write(options):
     writer.start().wait_for_writes(len(writer.keys))
 
     for zone in ZONES:
-        lose_and_regain(cluster, writer, zone)
+        fail_over_and_regain(cluster, writer, kill_zone(cluster, zone))
 
     for shards, zone in enumerate(options.growths, options.shards + 1):
         add_nodes(cluster, 2)
         cluster.servers[0].call("CONFIG", "SET", "cluster-shards", shards)
         eventually(lambda: len(cluster.primaries()) == shards, 120, "the new shard has its first slots", interval_s=0.01)
-        lose_and_regain(cluster, writer, zone)
+        lost = kill_zone(cluster, zone)
+        sizes = Counter(cluster.owners().values()).values()
+        assert len(sizes) < shards or min(sizes) < 0.98 * max(sizes), "the growth ended before the zone was lost"
+        fail_over_and_regain(cluster, writer, lost)
         equal(len(cluster.primaries()), shards)
     writer.end()
 
