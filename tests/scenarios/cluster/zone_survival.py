@@ -4,14 +4,16 @@ from collections import Counter
 
 import pytest
 
+from support.builds import build_release
 from support.cluster_client import ClusterClient
+from support.cluster_tool import report
 from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 from support.writer import ClusterWriter
 
-# `growths` has the zone that is lost during each growth by one shard.
-SETTINGS = {"shards": 4, "growths": "a", "node_timeout_ms": 2000}
+# `growths` has the zone that is lost during each growth by one shard. `previous` is a server of 0.3.0, or is built from Git.
+SETTINGS = {"shards": 4, "growths": "a", "node_timeout_ms": 2000, "previous": None}
 
 ZONES = "abc"
 DATA = {f"data:{number}": b"%d" % number for number in range(1000)}
@@ -35,6 +37,15 @@ def kill_zone(cluster, zone):
 
 def client_of(cluster):
     return ClusterClient([server.port for server in cluster.running()], patience_s=60)
+
+
+def fill_and_write(cluster):
+    client = client_of(cluster)
+    equal({client("SET", key, value) for key, value in DATA.items()}, {b"OK"})
+    writer = ClusterWriter([server.port for server in cluster.servers], keys=200)
+    writer.interval_s = 0.002
+    writer.start().wait_for_writes(len(writer.keys))
+    return writer
 
 
 def wait_for_failover(cluster, lost):
@@ -72,11 +83,7 @@ def test_loses_each_zone_and_no_write(options):
     cluster = ShapedCluster(options.server, options.shards, 1, cluster_node_timeout=options.node_timeout_ms, **synchronous)
     add_nodes(cluster, 2 * options.shards)
     cluster.wait_for("done")
-    client = client_of(cluster)
-    equal({client("SET", key, value) for key, value in DATA.items()}, {b"OK"})
-    writer = ClusterWriter([server.port for server in cluster.servers], keys=200)
-    writer.interval_s = 0.002
-    writer.start().wait_for_writes(len(writer.keys))
+    writer = fill_and_write(cluster)
 
     for zone in ZONES:
         fail_over_and_regain(cluster, writer, kill_zone(cluster, zone))
@@ -91,6 +98,53 @@ def test_loses_each_zone_and_no_write(options):
         fail_over_and_regain(cluster, writer, lost)
         equal(len(cluster.primaries()), shards)
     writer.end()
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(2)
+def test_a_rolling_upgrade_spreads_the_voters(options):
+    cluster = ShapedCluster(options.previous or build_release("0.3.0"), 4, 1, target_sync_replicas=-1, min_sync_replicas=0)
+    add_nodes(cluster, 8)
+    cluster.wait_for("done")
+    writer = fill_and_write(cluster)
+
+    def spread():
+        return [b"cluster_voters:spread" in server.call("CLUSTER", "INFO") for server in cluster.servers]
+
+    for server in cluster.servers:
+        assert not any(spread()), "the voters are spread although a node does not know that rule"
+        equal(server.terminate(), 0)
+        server.binary = options.server
+        server.start()
+        cluster.wait_for("done")
+        assert_nothing_is_lost(cluster, writer)
+    eventually(lambda: all(spread()), 60, "the voters are spread")
+    # This zone has half of the primaries, so the others could not elect by the old rule.
+    [(zone, _)] = Counter(map(zone_of, cluster.primaries())).most_common(1)
+    fail_over_and_regain(cluster, writer, kill_zone(cluster, zone))
+    writer.end()
+
+
+def test_status_has_a_remedy_for_a_synchronous_shard_in_one_zone(options):
+    cluster = ShapedCluster(options.server, 3, 1, target_sync_replicas=-1)
+    for _ in range(6):
+        cluster.add()
+    cluster.wait_for("done")
+    zones = {port: zone for shard, pair in zip(set(cluster.owners().values()), ("aa", "bc", "bc")) for port, zone in zip(shard, pair)}
+    for server in cluster.servers:
+        server.call("CONFIG", "SET", "availability-zone", zones[server.port])
+
+    def names_remedy():
+        return "Add a node outside zone a" in str(report(options.server, "status", cluster.servers[0].address))
+
+    def is_spread():
+        return all(len({zones[port] for port in shard}) > 1 for shard in set(cluster.owners().values()))
+
+    eventually(names_remedy, 60, "status names the remedy", interval_s=0.5)
+    zones[cluster.add(availability_zone="b").port] = "b"
+    eventually(is_spread, 120, "each shard is in two zones", interval_s=0.5)
+    cluster.wait_for("done")
+    assert is_spread() and not names_remedy()
 
 
 def test_nodes_that_are_named_zone_by_zone(options):
