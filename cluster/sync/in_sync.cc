@@ -13,8 +13,16 @@ using RecordRole = InSyncRecord::Role;
 
 // A longer time between two ticks is a stall of this process, and no fault of the replicas.
 constexpr Millis kConfirmationGapMsMax = 200;
+constexpr Millis kFirstPongMs = 500;
 
 bool KnowsInSyncSets(const NodeView& node) { return (node.abilities & kKeepsInSyncRecords) != 0; }
+
+// The flags alone may be outdated: they are loaded from nodes.conf, and only a pong clears them.
+bool IsOutOfReach(const ClusterView& view, const NodeView& node) {
+  if (!node.is(kPfail | kFail)) return false;
+  const Millis news_ms = std::max(node.created_ms, Suspected(node) ? node.data_received_ms : 0);
+  return node.gone || view.now - news_ms > kFirstPongMs;
+}
 
 }  // namespace
 
@@ -549,7 +557,7 @@ void InSync::CompareWithOutsiders(const LoadedFiles& files, bool has_members, Co
     if (history_.EndFor(node->id) <= longest && !will_report) continue;
     comparison.histories_part |= has_members && node->gone;  // its files would count in a later election
     // A primary that was the only in-sync copy does not delay its clients for a process that has ended.
-    if (node->is(kNoFailover | kPfail | kFail) || (node->gone && !has_members)) continue;
+    if (node->is(kNoFailover) || IsOutOfReach(view_, *node) || (node->gone && !has_members)) continue;
     const bool loads = node->copy.state == CopyState::kStarting || node->copy.state == CopyState::kLoading;
     if (will_report || node->data_received_ms == 0 || node->gone || loads || node->primary != view_.me().id) {
       comparison.answer_expected = true;

@@ -205,6 +205,26 @@ TEST(SyncScenario, AReplicaWinsThatItsNewPrimaryHasNotSeenFollowing) {
     });
 }
 
+TEST(SyncScenario, AReplicaWinsThatHadFailedBeforeItsPrimaryRestarted) {
+  WorldConfig config = {.seed = 1};
+  config.options.node_timeout_ms = kNodeTimeoutMs;
+  config.options.in_sync = {.target = 1, .min = 0};
+  config.write_every_ms = 0;
+  const auto faults = [](World& w) {
+    w.Run(2 * kNodeTimeoutMs);
+    ASSERT_EQ(w.Failover(3, cluster::FailoverMode::kPlain), "");
+    ASSERT_TRUE(AwaitPromotion(w, 3));
+    w.Crash(0, World::Death::kProcess);
+    w.Run(10 * kNodeTimeoutMs);
+    KillWithData(w, 3);
+    w.DelayNetwork(0, 3, kNodeTimeoutMs / 2, 0);
+    for (const int n : {0, 3}) w.Restart(n);
+    ASSERT_TRUE(Await(w, [&] { return IsReplica(w.core(0).me()); }));
+    EXPECT_TRUE(AwaitPromotion(w, 0));
+  };
+  EXPECT_EQ(SyncRun(config, faults).Run().violation, "");
+}
+
 TEST(SyncScenario, ARepeatedRequestToTakeOverKeepsTheElectionOnSlowDisks) {
   WorldConfig config = {.seed = 1};
   config.options.node_timeout_ms = 1000;
