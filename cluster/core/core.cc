@@ -53,9 +53,10 @@ void Core::Impl::AdvanceParts() {
     me().member = group.OwnReport();
     Apply(group.TakeRole());
   }
-  Apply(late_slots.CheckSuccessor({.slots_changed = map_changed,
-                                   .synchronous = in_sync.state().on,
-                                   .successor_will_claim = in_sync.transfers().SuccessorWillClaim()}));
+  if (surveys || !restart || map_changed)
+    Apply(late_slots.CheckSuccessor({.slots_changed = map_changed,
+                                     .synchronous = in_sync.state().on,
+                                     .successor_will_claim = in_sync.transfers().SuccessorWillClaim()}));
   Apply(lease.TrackRole());
   if (surveys || !voters().counts_primaries()) Apply(lease.EndTransitions());
   Apply(grantor.AnswerRequests([this](const NodeView& node) { return electorate.ReportsTo(node); }));
