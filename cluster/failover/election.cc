@@ -295,8 +295,13 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
   attempt_.needed = view_.quorum().majority();
   attempt_.epoch = view_.current_epoch + 1;
   // Older versions know no queue, and repeat each request at once. Only another epoch breaks the tie with them.
+  // But a skip overtakes requests whose senders do not notice it, and the queue then waits a second for those. A node
+  // that reports its placement knows the queue.
+  const auto may_be_older = [](const NodeView* node) { return !node->placement && !Failed(*node); };
   const bool has_collided = std::exchange(attempt_.queued, false);
-  if (has_collided && ++attempt_.collisions > kCollisionsWithoutSkip) attempt_.epoch += random_() % kSkipChoices;
+  if (has_collided && ++attempt_.collisions > kCollisionsWithoutSkip &&
+      std::ranges::any_of(view_.nodes.all(), may_be_older))
+    attempt_.epoch += random_() % kSkipChoices;
   // Replicas that passed on the failure of a primary that responds again could keep it failed for ever, in turns.
   const bool responds = primary.outbound_connected && primary.ping_sent_ms == 0;
   Decisions out = {Notice("Asking the {} for their votes in epoch {}; {} needed", view_.rule().noun, attempt_.epoch,
