@@ -82,7 +82,7 @@ struct Promises {
   MarksBySlot marks;
   uint64_t voters_version = 0;
   AgreementState agreement;
-  std::map<NodeId, Millis> grants_ms;     // the duration of each lease that this node has granted, by its holder
+  std::map<NodeId, Millis> grants_ms;  // the duration of each lease that this node has granted, by its holder
   // These two are sorted.
   std::vector<std::pair<NodeId, Epoch>> config_epochs;  // of the other nodes, unless it is 0
   std::vector<NodeId> primaries;                        // those that own slots

@@ -332,10 +332,10 @@ std::string Core::InfoText() const {
       figures.known_nodes, figures.size, figures.current_epoch, figures.my_epoch);
   if (voters().listed() || options().all_vote)
     text += fmt::format("cluster_voters:{}\r\ncluster_voters_count:{}\r\ncluster_voters_reachable:{}\r\n",
-                        voters().next          ? "changing"
-                        : !voters().listed()   ? "primaries"
-                        : me().placement       ? "spread"
-                                               : "all",
+                        voters().next        ? "changing"
+                        : !voters().listed() ? "primaries"
+                        : me().placement     ? "spread"
+                                             : "all",
                         figures.voters, figures.reachable_voters);
   auto append = [&](const std::array<uint64_t, kMessageTypeCount>& counts, const char* what, uint64_t total) {
     for (int i = 0; i < kMessageTypeCount; ++i) {

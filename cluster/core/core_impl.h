@@ -101,9 +101,9 @@ struct Core::Impl : ClusterView {
   LinkId next_link = 1;
   std::map<LinkId, const Link*> probes;  // those of `links`
   bool unproven_links = true;            // `links` has to be searched at the next tick
-  std::map<NodeId, Millis> met;      // when this process completed a handshake with the node
-  bool own_address_guessed = false;  // see OwnAddress
-  Millis wall_ahead_ms = 0;          // see Tick
+  std::map<NodeId, Millis> met;          // when this process completed a handshake with the node
+  bool own_address_guessed = false;      // see OwnAddress
+  Millis wall_ahead_ms = 0;              // see Tick
   Millis last_tick_ms = 0, next_random_ping_ms = 0, next_seeds_ms = 0, next_late_report_ms = 0;
   Millis next_survey_ms = 0;  // see AdvanceParts
   int majority_at_tick = 0;

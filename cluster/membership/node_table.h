@@ -62,8 +62,8 @@ class NodeTable {
   void RebuildIndex();
 
   std::map<NodeId, NodeView> nodes_;
-  std::vector<NodeView*> index_;    // faster to walk than the map, which happens many times a second
-  std::vector<NodeView*> listed_;   // those in a list of voters
+  std::vector<NodeView*> index_;   // faster to walk than the map, which happens many times a second
+  std::vector<NodeView*> listed_;  // those in a list of voters
   // A hash table with linear probing. Every entry of gossip needs a search.
   std::vector<NodeView*> buckets_ = std::vector<NodeView*>(kBucketsPerNode);
   NodeView* me_ = nullptr;

@@ -64,7 +64,7 @@ class Checker {
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
     cluster::Epoch requested = 0;
-    cluster::Millis requests_paid_ms = 0;  // each request uses up some time
+    cluster::Millis requests_paid_ms = 0;     // each request uses up some time
     std::vector<cluster::NodeId> electorate;  // at its last tick
   };
   void CheckPaceOfRequests(int node, cluster::Epoch epoch);

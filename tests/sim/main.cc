@@ -1,5 +1,5 @@
-// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|zones|declared|any] [--with FAULT]... [--blips] [--sync]
-//     [--sick] [--hosts] [--nodes N] [--trace] [--keep-going] [--require-branches]
+// sim [--seed N] [--seeds N] [--seconds N] [--shape group|all-voters|zones|declared|any] [--with FAULT]... [--blips]
+//     [--sync] [--sick] [--hosts] [--nodes N] [--trace] [--keep-going] [--require-branches]
 //
 // Simulates one random cluster for each seed, for at most so many seconds of CPU. --with adds a kind of fault to those
 // that each seed draws. The exit status is 1 when a rule was broken, or when a rare branch was never reached.
@@ -68,8 +68,11 @@ int main(int argc, char** argv) {
   uint32_t troubles = 0;
   int nodes = 0;
   Kind kind = Kind::kCluster;
-  const std::map<std::string_view, Kind> shapes = {
-      {"group", Kind::kGroup}, {"all-voters", Kind::kAllVoters}, {"zones", Kind::kZones}, {"declared", Kind::kDeclared}, {"any", Kind::kAny}};
+  const std::map<std::string_view, Kind> shapes = {{"group", Kind::kGroup},
+                                                   {"all-voters", Kind::kAllVoters},
+                                                   {"zones", Kind::kZones},
+                                                   {"declared", Kind::kDeclared},
+                                                   {"any", Kind::kAny}};
   std::string repeated_options;
   for (int i = 1; i < argc; ++i) {
     auto number = [&] { return i + 1 < argc ? std::strtoull(argv[++i], nullptr, 10) : 0; };
@@ -109,7 +112,8 @@ int main(int argc, char** argv) {
     } else {
       fmt::print(stderr,
                  "usage: sim [--seed N] [--seeds N] [--seconds N] [--with FAULT]... [--blips] [--trace] [--keep-going] "
-                 "[--require-branches] [--sync] [--sick] [--hosts] [--nodes N] [--shape group|all-voters|zones|declared|any]\n");
+                 "[--require-branches] [--sync] [--sick] [--hosts] [--nodes N] [--shape "
+                 "group|all-voters|zones|declared|any]\n");
       return 2;
     }
   }

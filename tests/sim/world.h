@@ -182,7 +182,7 @@ class World : private Hosts {
   // Starts all nodes and builds the cluster as redis-cli --cluster create does. A cluster that does not form is a
   // violation.
   void CreateCluster();
-  void CreateGroup();  // voters.cc
+  void CreateGroup();         // voters.cc
   void StartFormedCluster();  // see formed_cluster.h
   void Run(Millis duration);
   template <class Condition>
