@@ -11,9 +11,11 @@ namespace tessera {
 
 class LatencyHistogram {
  public:
-  void Add(int64_t duration_us, uint64_t calls = 1) {
-    const size_t at = ClassOf(duration_us * 1000);
-    if (at >= counts_.size()) counts_.resize(std::max(at, ClassOf(kUsualNs)) + 1);
+  [[gnu::always_inline]] void Add(int64_t duration_us, uint64_t calls = 1) {
+    // Most commands take less than a microsecond.
+    const size_t at = duration_us == 0 ? ClassOf(0) : ClassOf(duration_us * 1000);
+    if (at >= counts_.size()) [[unlikely]]
+      GrowTo(at);
     counts_[at] += calls;
     total_ += calls;
   }
@@ -69,6 +71,7 @@ class LatencyHistogram {
   static constexpr int64_t kMaxNs = 1'000'000'000;
   static constexpr int64_t kUsualNs = 1'000'000;  // up to here the first call takes the memory
 
+  [[gnu::noinline]] void GrowTo(size_t at) { counts_.resize(std::max(at, ClassOf(kUsualNs)) + 1); }
   // Below 256 each has its own; above, the first eight bits decide.
   static size_t ClassOf(int64_t ns) {
     const auto value = static_cast<uint64_t>(std::clamp<int64_t>(ns, 1, kMaxNs));
