@@ -1,6 +1,9 @@
 #include "server/requests/input_buffer.h"
 
+#include <sys/mman.h>
+
 #include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "server/base/reused_buffer.h"
@@ -16,6 +19,19 @@ InputBlock NewInputBlock(size_t capacity) {
   return {std::make_unique_for_overwrite<char[]>(capacity), capacity};
 }
 
+// Returns the pages of `from` to the system while it copies them, so that a huge request is never resident twice.
+void MoveBytes(std::span<char> from, char* to) {
+  constexpr size_t kPieceBytes = 2 << 20;  // a multiple of every page size
+  constexpr size_t kHugeBytes = 4 * kPieceBytes;
+  const bool is_huge = from.size() >= kHugeBytes;
+  while (!from.empty()) {
+    const size_t bytes = std::min(from.size(), kPieceBytes - reinterpret_cast<uintptr_t>(from.data()) % kPieceBytes);
+    to = std::copy_n(from.data(), bytes, to);
+    if (is_huge && bytes == kPieceBytes) madvise(from.data(), bytes, MADV_DONTNEED);
+    from = from.subspan(bytes);
+  }
+}
+
 }  // namespace
 
 void InputBuffer::Reserve(size_t capacity, InputBlock& spare) {
@@ -23,7 +39,7 @@ void InputBuffer::Reserve(size_t capacity, InputBlock& spare) {
   // The whole block counts as this client's memory.
   const bool fits = capacity <= spare.capacity && spare.capacity <= capacity + capacity / 2;
   InputBlock larger = fits ? std::exchange(spare, {}) : NewInputBlock(capacity);
-  std::copy_n(block_.bytes.get(), size_, larger.bytes.get());
+  MoveBytes({block_.bytes.get(), size_}, larger.bytes.get());
   block_ = std::move(larger);
 }
 
