@@ -83,6 +83,10 @@ void Database::BeforeChange(const KeyRef& key) {
     const EntryRef entry = Find(key);
     counted_bytes_ = entry ? entry.MemoryBytes() : 0;
   }
+  SaveForSnapshots(key);
+}
+
+void Database::SaveForSnapshots(const KeyRef& key) {
   for (Snapshot* snapshot : keyspace_.snapshots_) snapshot->BeforeChange(tables_.get(), key.slot(), key.hash());
 }
 
@@ -465,6 +469,7 @@ void Database::NoteFeature(const KeyRef& key, const Feature* before, const Featu
   const KeyRef ready = Resolve(key);
   EntryRef entry = FindLive(ready);
   if (entry && entry.compressed_form() != nullptr) [[unlikely]] {
+    SaveForSnapshots(ready);  // they hold the small form, or only the IDs of its records
     ReportExpandedForWrite(ready);
     entry = Expand(ready, entry);
   }

@@ -315,6 +315,7 @@ class Database {
 
   // The door.
   void BeforeChange(const KeyRef& key);
+  void SaveForSnapshots(const KeyRef& key);
   void AfterChange(const KeyRef& key, ChangeKind kind);
   void ReportStaged(const KeyRef& key) const;
   // Adds what the entry has grown by since this was asked last.
