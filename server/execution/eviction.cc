@@ -64,7 +64,7 @@ size_t Eviction::NotCounted() const {
   constexpr size_t kCountedClientBytes = 64 << 10;
   return of_clients - std::min(of_clients, kCountedClientBytes) + services_.server_state.bytes_to_propagate() +
          services_.queries.heap_bytes() + meter_.script_growth() + services_.commits.transient_bytes() +
-         services_.compression.transient_bytes() +
+         services_.compression.transient_bytes() + services_.keyspace.retained_bytes() +
          (services_.tiering != nullptr ? services_.tiering->transient_bytes() : 0);
 }
 

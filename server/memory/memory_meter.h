@@ -51,7 +51,7 @@ class MemoryMeter {
   // A running figure whose difference tells what happened since; it may start anywhere.
   uint64_t Known() const {
     return exact_ ? keyspace_.mapped_bytes() + *thread_.allocated - *thread_.freed
-                  : keyspace_.entry_bytes() + keyspace_.heap_bytes();
+                  : keyspace_.entry_bytes() + keyspace_.heap_bytes() + keyspace_.retained_bytes();
   }
 
   const store::Keyspace& keyspace_;

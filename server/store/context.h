@@ -30,6 +30,7 @@ struct StoreContext {
   uint64_t random_state;
   int64_t now_ms = 0;
   size_t heap_bytes = 0;
+  size_t retained_bytes = 0;  // of long strings that no key has any more; not a part of heap_bytes
   size_t table_bytes = 0;
   size_t mapped_table_bytes = 0;   // the part of table_bytes that does not come from the allocator
   bool resize_began = false;       // in any table, since Keyspace::ResizeStep last looked

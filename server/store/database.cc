@@ -514,7 +514,7 @@ std::optional<std::span<char>> Database::ResizeString(const KeyRef& key, size_t 
     auto* string = static_cast<HeapString*>(value.pointer);
     if (length > string->capacity || string->other_holders > 0) {
       const bool ahead = length > string->capacity && room == GrowthRoom::kAhead;
-      string = GrowHeapString(context, string, std::max(ahead ? GrowthCapacity(length) : length, string->size));
+      string = GrowHeapString(context, string, std::max<size_t>(ahead ? GrowthCapacity(length) : length, string->size));
       if (string == nullptr) return std::nullopt;
       memcpy(const_cast<uint8_t*>(PartsOf(entry.block()).value), &string, sizeof(string));
       NoteSize(context, ready, 0, string->capacity);

@@ -306,6 +306,7 @@ HeapString* NewHeapString(StoreContext& context, size_t size, size_t capacity) {
   string->size = size;
   string->capacity = capacity;
   string->other_holders = 0;
+  string->readers = 0;
   context.heap_bytes += malloc_usable_size(string);
   return string;
 }
@@ -336,6 +337,9 @@ bool HoldHeapString(HeapString* string) {
 void FreeHeapString(StoreContext& context, HeapString* string) {
   if (string->other_holders > 0) {
     --string->other_holders;
+    if (!string->has_only_readers()) return;
+    context.heap_bytes -= malloc_usable_size(string);
+    context.retained_bytes += malloc_usable_size(string);
     return;
   }
   const size_t bytes = malloc_usable_size(string);
@@ -345,6 +349,18 @@ void FreeHeapString(StoreContext& context, HeapString* string) {
   } else {
     free(string);
   }
+}
+
+void EndReadingHeapString(StoreContext& context, HeapString* string) {
+  STORE_CHECK(string->readers > 0);
+  --string->readers;
+  if (string->other_holders > 0) {
+    --string->other_holders;
+    return;
+  }
+  context.retained_bytes -= malloc_usable_size(string);
+  context.heap_bytes += malloc_usable_size(string);
+  FreeHeapString(context, string);
 }
 
 void FreeObject(const StoreContext& context, std::unique_ptr<Object> object) {

@@ -84,9 +84,11 @@ class Object {
 // A string (or key) too long for the arena. Others beside its entry may hold it (a copy of the key, a snapshot): it is
 // replaced instead of changed then.
 struct HeapString {
-  size_t size;
+  size_t size : 48;
+  size_t readers : 16;  // the holders that are not keys
   size_t capacity : 48;
   size_t other_holders : 16;
+  bool has_only_readers() const { return readers > other_holders; }
   char* data() { return reinterpret_cast<char*>(this + 1); }
   const char* data() const { return reinterpret_cast<const char*>(this + 1); }
 };

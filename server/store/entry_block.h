@@ -158,6 +158,8 @@ HeapString* GrowHeapString(StoreContext& context, HeapString* string, size_t cap
 // One holder more, who calls FreeHeapString too; false when there are too many.
 bool HoldHeapString(HeapString* string);
 void FreeHeapString(StoreContext& context, HeapString* string);
+// In place of FreeHeapString, for a holder that is counted in `readers`.
+void EndReadingHeapString(StoreContext& context, HeapString* string);
 
 // Destroys a value that is not counted (any more), on another thread if it is large.
 void FreeObject(const StoreContext& context, std::unique_ptr<Object> object);

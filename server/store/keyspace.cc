@@ -108,11 +108,13 @@ void Keyspace::Discard(std::unique_ptr<Object> object) { FreeObject(internals_->
 const HeapString* Keyspace::Hold(EntryRef entry) {
   if (entry.encoding() != Encoding::kHeap || entry.is_compressed()) return nullptr;
   auto* string = static_cast<HeapString*>(EntryValue::Of(entry.block()).pointer);
-  return HoldHeapString(string) ? string : nullptr;
+  if (!HoldHeapString(string)) return nullptr;
+  ++string->readers;
+  return string;
 }
 
 void Keyspace::Release(const HeapString* string) {
-  FreeHeapString(internals_->context, const_cast<HeapString*>(string));
+  EndReadingHeapString(internals_->context, const_cast<HeapString*>(string));
 }
 
 void Keyspace::AddObserver(ChangeObserver* observer) { observers_.push_back(observer); }
@@ -358,6 +360,8 @@ size_t Keyspace::entry_bytes() const { return internals_->context.arena.used_byt
 LargeKeys& Keyspace::large_keys() { return internals_->context.large_keys; }
 
 size_t Keyspace::heap_bytes() const { return internals_->context.heap_bytes + internals_->context.table_bytes; }
+
+size_t Keyspace::retained_bytes() const { return internals_->context.retained_bytes; }
 
 size_t Keyspace::mapped_bytes() const { return entry_bytes() + internals_->context.mapped_table_bytes; }
 

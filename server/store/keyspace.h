@@ -470,6 +470,8 @@ class Keyspace {
   // A long string as it is now, whatever becomes of its key, until Release; null for other values.
   const HeapString* Hold(EntryRef entry);
   void Release(const HeapString* string);
+  // The strings that are held in this way, and that no key has any more.
+  size_t retained_bytes() const;
 
   CompressedValues& AddFormListener(FormListener& listener);
   // None of its values is left, or the keyspace is about to be destroyed.

@@ -126,8 +126,10 @@ TEST(LongStrings, AreSharedByCopiesUntilOneChanges) {
   EXPECT_TRUE(db.Erase("a"));
   EXPECT_TRUE(keyspace.db(1).Erase("b"));
   EXPECT_TRUE(std::string_view(held->data(), held->size) == text);
-  keyspace.Release(held);
   EXPECT_EQ(held_bytes(), 0u);
+  EXPECT_EQ(keyspace.retained_bytes(), one);
+  keyspace.Release(held);
+  EXPECT_EQ(held_bytes() + keyspace.retained_bytes(), 0u);
 }
 
 TEST(Reclaimer, WithoutOneEverythingIsFreedInPlace) {
