@@ -68,13 +68,24 @@ size_t Eviction::NotCounted() const {
          (services_.tiering != nullptr ? services_.tiering->transient_bytes() : 0);
 }
 
-// Deleted, but not free yet: what its thread is freeing, what FLUSHALL left to the loop, what only snapshots still
-// need.
-size_t Eviction::Doomed() const {
-  const store::Keyspace::HeldBySnapshots held = services_.keyspace.held_by_snapshots();
-  size_t bytes = services_.keyspace.doomed_bytes() + held.copies + std::min(evicted_and_held_, held.values);
-  bytes += (meter_.misses_other_threads() ? lazy_free_.handed_bytes() : measured_handed_) - measured_freed_;
-  return bytes;
+// Deleted, and being freed by another thread.
+size_t Eviction::BeingFreed() const {
+  return (meter_.misses_other_threads() ? lazy_free_.handed_bytes() : measured_handed_) - measured_freed_;
+}
+
+// A snapshot cannot know how much of a cloned value it still shares with the key. Its cost therefore shows as memory
+// that the keyspace does not account for, and that was not there before the snapshot began.
+size_t Eviction::EstimateSnapshots(size_t with_data) {
+  const store::Keyspace& keyspace = services_.keyspace;
+  const auto unexplained = static_cast<int64_t>(with_data - keyspace.entry_bytes() - keyspace.heap_bytes());
+  if (!keyspace.has_snapshots()) {
+    unexplained_at_rest_ = unexplained;
+    return 0;
+  }
+  constexpr size_t kEncoderBytes = 256 << 10;
+  const auto [copies, values] = keyspace.held_by_snapshots();
+  const size_t most = (copies + values) / 2 * 3 + kEncoderBytes;  // the allocator rounds up
+  return std::clamp(static_cast<size_t>(std::max<int64_t>(unexplained - unexplained_at_rest_, 0)), copies, most);
 }
 
 // A value on disk counts too, because one from the memory can take its place.
@@ -99,15 +110,17 @@ void Eviction::Measure(int64_t now_us) {
   meter_.Measure();
 }
 
-size_t Eviction::Used() {
-  const size_t used = meter_.Estimate();
-  return used - std::min(used, NotCounted() + Doomed());
+Eviction::Usage Eviction::DivideUsedMemory() {
+  const size_t used = meter_.Estimate(), not_counted = NotCounted();
+  const size_t rest = used - not_counted - BeingFreed();  // these are estimates, so it may wrap around
+  const size_t snapshots = EstimateSnapshots(rest);
+  const auto data = static_cast<int64_t>(rest - snapshots - services_.keyspace.doomed_bytes());
+  return {.data = static_cast<size_t>(std::max<int64_t>(data, 0)), .snapshots = snapshots, .other = not_counted};
 }
 
 size_t Eviction::Excess(size_t more) {
   const uint64_t limit = this->limit();
   if (limit == 0) return 0;
-  if (evicted_and_held_ != 0 && services_.keyspace.held_by_snapshots().values == 0) evicted_and_held_ = 0;
   const auto above = [&](size_t used) { return used + more > limit ? used + more - limit : 0; };
   if (above(meter_.Estimate()) == 0) return 0;
   const int64_t now_us = MonotonicUs();
@@ -322,11 +335,8 @@ Eviction::Found Eviction::EvictFromPool(bool awaits_locked_keys) {
 
 void Eviction::Erase(store::Database& db, std::string_view key) {
   const int64_t start_us = services_.latency.on() ? MonotonicUs() : 0;
-  const size_t held = services_.keyspace.held_by_snapshots().values;
   // One that has expired goes as expired.
   db.Erase(key, store::EraseReason::kEvicted);
-  if (const size_t held_now = services_.keyspace.held_by_snapshots().values; held_now > held)
-    evicted_and_held_ += held_now - held;
   if (start_us != 0) services_.latency.Offer("eviction-del", MonotonicUs() - start_us);
 }
 

@@ -70,8 +70,12 @@ class Eviction {
   // CONFIG SET maxmemory and its companions.
   void OptionsChanged();
 
+  struct Usage {
+    size_t data, snapshots, other;  // `other` is NotCounted
+  };
+  Usage DivideUsedMemory();
   // What counts towards the limit.
-  size_t Used();
+  size_t Used() { return DivideUsedMemory().data; }
   // What the limit does not concern, as long as it takes memory.
   size_t NotCounted() const;
   // The part of Used that could move to tiering-dir.
@@ -107,7 +111,8 @@ class Eviction {
   store::EntryRef Draw(store::Database& db);
   bool OnlyVolatile() const;
   int64_t TimeLimitUs() const;
-  size_t Doomed() const;
+  size_t BeingFreed() const;
+  size_t EstimateSnapshots(size_t with_data);
   // Keys and values, by the keyspace's own account.
   size_t Data() const;
   bool IsRelieved(size_t excess);
@@ -128,8 +133,8 @@ class Eviction {
   int64_t measured_us_ = 0;
   uint64_t measured_freed_ = 0;  // LazyFree's figures then
   uint64_t measured_handed_ = 0;
-  size_t evicted_and_held_ = 0;  // bytes that were evicted while a snapshot needed them
-  int next_db_ = 0;              // the random policies take turns
+  int64_t unexplained_at_rest_ = 0;  // see EstimateSnapshots
+  int next_db_ = 0;                  // the random policies take turns
   int64_t exceeded_since_us_ = 0;
   int64_t exceeded_total_us_ = 0;
 };

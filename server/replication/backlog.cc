@@ -1,5 +1,7 @@
 #include "server/replication/backlog.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <iterator>
 #include <string>
@@ -10,7 +12,12 @@ namespace tessera {
 
 void Backlog::Append(std::string_view commands) {
   if (blocks_.empty() || blocks_.back().bytes.size() + commands.size() > kBlockBytes) {
-    if (!blocks_.empty()) blocks_.back().bytes.shrink_to_fit();
+    if (!blocks_.empty()) {
+      Block& last = blocks_.back();
+      last.bytes.shrink_to_fit();
+      last.slack = sizeof last + malloc_usable_size(last.bytes.data()) - last.bytes.size();
+      slack_ += last.slack;
+    }
     blocks_.push_back({end_, {}});
     blocks_.back().bytes.reserve(std::max(commands.size(), kBlockBytes));
   }
@@ -42,6 +49,7 @@ void Backlog::Trim(int64_t unread) {
     const bool useless = static_cast<int64_t>(blocks_.front().bytes.size()) > capacity_;
     if (!useless && blocks_.front().end() > end_ - capacity_) return;
     while (!gaps_.empty() && gaps_.front().end <= blocks_.front().end()) gaps_.pop_front();
+    slack_ -= blocks_.front().slack;
     blocks_.pop_front();
   }
 }
@@ -59,6 +67,13 @@ std::string_view Backlog::Read(int64_t offset) const {
 
 size_t Backlog::held_for_readers() const {
   return blocks_.empty() ? 0 : static_cast<size_t>(first() - blocks_.front().first);
+}
+
+size_t Backlog::memory_for_readers() const {
+  const size_t held = held_for_readers();
+  if (held == 0) return 0;
+  const double part = static_cast<double>(held) / static_cast<double>(held + size());
+  return held + static_cast<size_t>(part * static_cast<double>(slack_));
 }
 
 }  // namespace tessera

@@ -36,16 +36,20 @@ class Backlog {
   size_t size() const { return static_cast<size_t>(end_ - first()); }
   // Bytes beyond the capacity, held because a replica has not read them yet.
   size_t held_for_readers() const;
+  // The same with their part of what the allocator adds to the blocks.
+  size_t memory_for_readers() const;
 
  private:
   // Ends where a command ends. A command that is longer than a block has one of its own.
   struct Block {
     int64_t first;
     std::vector<char> bytes;
+    size_t slack = 0;  // the memory beyond `bytes`; it is known once the block is complete
     int64_t end() const { return first + static_cast<int64_t>(bytes.size()); }
   };
   int64_t capacity_, end_;
   std::deque<Block> blocks_;
+  size_t slack_ = 0;  // of all blocks
   struct Gap {
     int64_t first, end;
   };

@@ -230,7 +230,7 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   if (!session.replica) session.replica = std::make_shared<Session::ReplicaSide>();
   Session::ReplicaSide& side = *session.replica;
   session.kind = SessionKind::kReplica;
-  session.out.CountIn(nullptr);  // see unread_bytes
+  session.out.CountIn(loop_.link_bytes());
   side.acknowledged_ms = loop_.now().mono_ms();
   if (std::find(replicas_.begin(), replicas_.end(), &session) == replicas_.end()) replicas_.push_back(&session);
   side.old_protocol = id.empty();

@@ -314,11 +314,7 @@ void Replication::RestoreHistory(Durability::Past past) {
   }
 }
 
-size_t Replication::unread_bytes() const {
-  size_t bytes = backlog_ ? backlog_->held_for_readers() : 0;
-  for (const Session* session : replicas_->all()) bytes += session->out.allocated();
-  return bytes;
-}
+size_t Replication::unread_bytes() const { return backlog_ ? backlog_->memory_for_readers() : 0; }
 
 Replication::Figures Replication::figures() const {
   using State = Session::ReplicaSide::State;

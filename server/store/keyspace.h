@@ -549,6 +549,7 @@ class Keyspace {
     size_t copies = 0, values = 0;  // see SnapshotVisitor::Held
   };
   HeldBySnapshots held_by_snapshots() const;
+  bool has_snapshots() const { return !snapshots_.empty(); }
   uint64_t freed_keys() const;
   // Moves running table resizes forward in idle time; true when some are left.
   bool ResizeStep(size_t bucket_budget = 32);

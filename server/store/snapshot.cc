@@ -33,6 +33,7 @@ class HashSet {
     return !places_.empty() && const_cast<HashSet*>(this)->Find(hash) == hash;
   }
   void Clear() { *this = HashSet(); }
+  size_t bytes() const { return places_.size() * sizeof(uint64_t); }
 
  private:
   uint64_t& Find(uint64_t hash) {
@@ -68,13 +69,23 @@ struct Snapshot::State {
     // none ever takes long to grow, each given back as the walk passes it.
     std::vector<HashSet> done;
     bool per_slot;
+    size_t mark_bytes = 0;  // of the sets in `done`
 
     size_t PartitionOf(uint32_t slot, uint64_t position) const {
       return per_slot ? slot : static_cast<size_t>(position >> (32 - kPartitionBits));
     }
-    HashSet& DoneAt(uint32_t slot, uint64_t hash) {
+    // Returns false if the hash was marked already.
+    bool MarkDone(uint32_t slot, uint64_t hash) {
       if (done.empty()) done.resize(per_slot ? kSlotCount : size_t{1} << kPartitionBits);
-      return done[PartitionOf(slot, PositionOf(hash))];
+      HashSet& set = done[PartitionOf(slot, PositionOf(hash))];
+      mark_bytes -= set.bytes();
+      const bool is_new = set.Insert(hash);
+      mark_bytes += set.bytes();
+      return is_new;
+    }
+    void ClearMarks(size_t partition) {
+      mark_bytes -= done[partition].bytes();
+      done[partition].Clear();
     }
     bool IsDone(uint32_t slot, uint64_t hash) const {
       return !done.empty() && done[PartitionOf(slot, PositionOf(hash))].Contains(hash);
@@ -121,7 +132,12 @@ Snapshot::Snapshot(Keyspace& keyspace, SnapshotVisitor& visitor, std::function<b
 
 Snapshot::~Snapshot() { std::erase(state_->keyspace.snapshots_, this); }
 
-SnapshotVisitor::Held Snapshot::held() const { return state_->visitor.held(); }
+SnapshotVisitor::Held Snapshot::held() const {
+  SnapshotVisitor::Held held = state_->visitor.held();
+  for (const State::Part& part : state_->parts) held.copies += part.mark_bytes + part.done.size() * sizeof(HashSet);
+  return held;
+}
+
 bool Snapshot::done() const { return state_->part == state_->parts.size(); }
 uint64_t Snapshot::visited() const { return state_->visited; }
 uint64_t Snapshot::total() const { return state_->total; }
@@ -131,7 +147,7 @@ void Snapshot::State::AdvanceTo(uint64_t next) {
   Part& current = parts[part];
   if (!current.done.empty() && !current.per_slot) {
     const size_t end = current.PartitionOf(slot, std::min(next, kEndPosition - 1)) + (next == kEndPosition ? 1 : 0);
-    for (size_t i = current.PartitionOf(slot, position); i < end; ++i) current.done[i].Clear();
+    for (size_t i = current.PartitionOf(slot, position); i < end; ++i) current.ClearMarks(i);
   }
   position = next;
 }
@@ -150,7 +166,7 @@ bool Snapshot::State::VisitNextBucket(Part& from, const Table& table, size_t& bu
   for (size_t i = 0; i < count; ++i) {
     budget -= budget > 0;
     if (Emit(from, slot, entries[i].second) || i + 1 == count || entries[i].first == entries[i + 1].first) continue;
-    for (size_t k = 0; k <= i; ++k) from.DoneAt(slot, entries[k].first).Insert(entries[k].first);
+    for (size_t k = 0; k <= i; ++k) from.MarkDone(slot, entries[k].first);
     return false;
   }
   AdvanceTo(next);
@@ -170,7 +186,7 @@ bool Snapshot::Step(size_t entry_budget) {
         if (entry_budget == 0) return true;
         if (!state.VisitNextBucket(part, table, entry_budget)) return true;
       }
-      if (part.per_slot && !part.done.empty()) part.done[state.slot].Clear();
+      if (part.per_slot && !part.done.empty()) part.ClearMarks(state.slot);
       if (dropped != part.dropped.end()) part.dropped.erase(dropped);
     }
     // Nothing of this database is needed any more; a flushed one can be freed.
@@ -194,7 +210,7 @@ bool Snapshot::Step(size_t entry_budget) {
     return;
   if (!state.Wants(slot)) return;
   if (part.dropped.contains(slot)) return;
-  if (!part.DoneAt(slot, hash).Insert(hash)) return;
+  if (!part.MarkDone(slot, hash)) return;
   // The mark covers every key of this hash, so all of them are handed out now.
   tables->tables[slot].VisitHash(state.context, hash, [&](EntryRef entry) { state.Emit(part, slot, entry); });
 }
