@@ -144,6 +144,7 @@ void Node::Shell::EndIteration() {
   if (commits.FollowDisk(durability.holds_replies_for_syncs(), loop.now().mono_ms())) loop.Post([] {});
   if (bus != nullptr) bus->EndOfTurn();
   frontend.EndOfIteration();
+  buffers.EndIteration();
   CountIteration();
 }
 
@@ -356,6 +357,7 @@ void Node::Shell::CheckMemoryLimit() {
   log::Notice("The memory limit of the container has changed");
   SayMemoryLimit();
   eviction.OptionsChanged();
+  buffers.OptionsChanged();
   client_limits.OptionsChanged();
 }
 

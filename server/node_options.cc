@@ -61,6 +61,7 @@ void Node::Shell::WireMemoryOptions(config::Options& options) {
                 "depending on maxmemory-policy",
                 now.maxmemory, used);
         eviction.OptionsChanged();
+        buffers.OptionsChanged();
         client_limits.OptionsChanged();
         return std::string();
       });

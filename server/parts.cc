@@ -9,6 +9,7 @@
 #include "server/config/options.h"
 #include "server/execution/value_waits.h"
 #include "server/memory/tiering/tiering.h"
+#include "server/replication/replicas.h"
 #include "server/requests/redis_slot_source.h"
 #include "server/threads/workers.h"
 
@@ -78,6 +79,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
                .memory = memory,
                .queries = queries,
                .eviction = eviction,
+               .buffers = buffers,
                .compaction = compaction,
                .compression = compression,
                .lazy_free = lazy_free,
@@ -101,6 +103,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       scheduler(loop),
       migrator(loop, services),
       eviction(services, memory, lazy_free),
+      buffers(loop, services, [this](BufferHolders& holders) { ListBufferHolders(holders); }),
       client_limits(config, clients, commands, stats),
       shards({loop, keyspace, commands, dispatcher, blocking}, peers, config, replication, services.cluster),
       catalog({shards, keyspace, config, *this, clients, unit, stats}),
@@ -156,6 +159,12 @@ Error Parts::StartTiering() {
   services.tiering = tiering.get();
   services.value_waits = value_waits.get();
   return {};
+}
+
+void Parts::ListBufferHolders(BufferHolders& holders) {
+  durability.ListBufferHolders(holders);
+  replication.replicas().ListBufferHolders(holders);
+  if (bus != nullptr) bus->exports().ListBufferHolders(holders);
 }
 
 bool Parts::is_idle_member() const { return services.group != nullptr && !services.group->serves_writes(); }

@@ -14,6 +14,7 @@
 #include "server/cluster/shards/shared_catalog.h"
 #include "server/durability/durability.h"
 #include "server/execution/blocked_keys.h"
+#include "server/execution/buffer_budget.h"
 #include "server/execution/change_reporter.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
@@ -125,6 +126,7 @@ struct Parts : private ServerState {
   SliceScheduler scheduler;
   Migrator migrator;
   Eviction eviction;
+  BufferBudget buffers;
   ClientLimits client_limits;
   shards::Shards shards;
   shards::SharedCatalog catalog;
@@ -133,6 +135,8 @@ struct Parts : private ServerState {
  private:
   persistence::FileSystem& files_;
   std::unique_ptr<ClusterShell> unstarted_bus_;  // after JoinGroup has failed; the loop keeps references to it
+
+  void ListBufferHolders(BufferHolders& holders);
 
   bool is_replica() const override;
   bool is_idle_member() const override;

@@ -25,6 +25,7 @@ struct Obstacle {
     kScript,    // an import of slots waits for a slow script
     kDisk,      // a write or a sync of the AOF takes long
     kSave,      // nodes.conf does not have this node's new role or slots yet
+    kMemory,    // the buffers exceed their budget
     kValues,    // the disk of tiering-dir; the subject is the ID of the client
     kMigrate,   // the subject is a key
     kHandOver,  // the subject is the number of a slot

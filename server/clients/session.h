@@ -47,6 +47,8 @@ class SessionLink {
   static constexpr uint64_t kAllChanges = UINT64_MAX;
   virtual void SubmitReply(size_t /*bytes*/, uint64_t /*position*/) {}
   virtual Figures figures() const = 0;
+  // The output that the socket has taken, and that the peer has not received yet.
+  virtual size_t BytesInFlight() const { return 0; }
   // For a command that talks to the client by itself, as the script debugger does. Null without a client's socket.
   virtual ByteStream* stream() { return nullptr; }
   // After this command's reply, the socket carries the requests that this node forwards (proxy/).

@@ -79,6 +79,7 @@ class AppendOnlyFile final : private StreamSink {
   bool is_starting_rewrite() const { return step_ == RewriteStep::kWaiting || step_ == RewriteStep::kCreatingFiles; }
   bool last_start_failed() const { return last_start_failed_; }
   // A slice of work on the loop; true while more can be done at once.
+  const BackgroundSave* running_rewrite() const { return rewrite_.get(); }
   bool StepRewrite() { return rewrite_ != nullptr && rewrite_->Step(); }
   void GiveUpRewrite();
   // One that blocks, while no other is under way. Empty = done.

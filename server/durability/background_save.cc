@@ -60,7 +60,8 @@ BackgroundSave::BackgroundSave(DiskThread& disk, std::shared_ptr<Target> target,
 BackgroundSave::~BackgroundSave() {
   *self_ = nullptr;
   target_->given_up = !is_detached_;
-  const auto close = [target = target_] {
+  if (!is_detached_) unwritten_.clear();
+  const auto close = [target = target_, chunks = std::move(unwritten_)] {
     target->replacing.reset();  // removes an incomplete file
     target->file.reset();
   };
@@ -92,31 +93,41 @@ void BackgroundSave::Write(std::string chunk) {
   const size_t bytes = chunk.size();
   const bool last = job_->complete();
   const persistence::Status made = last ? job_->status() : persistence::Status();
-  auto shared = std::make_shared<std::string>(std::move(chunk));
+  if (chunk.capacity() > bytes + bytes / 8) chunk.shrink_to_fit();  // the budget counts only its size
+  const std::weak_ptr weak = unwritten_.emplace_back(std::make_shared<std::string>(std::move(chunk)));
   disk_.Run(
-      [target = target_, shared, last, made] {
-        if (target->given_up || target->failed) return;
+      [target = target_, weak, last, made] {
+        const std::shared_ptr shared = weak.lock();
+        if (shared == nullptr || target->given_up || target->failed) return;
         if (target->status.ok()) target->status = made;
         target->Write(*shared, last);
       },
       [self = self_, target = target_, bytes, last] {
         if (*self == nullptr) return;
         BackgroundSave& save = **self;
+        save.unwritten_.pop_front();
         save.job_->Consumed(bytes);
         // A disk that refuses ends it at once: the rest would only cost time.
-        if (last || target->failed) save.End();
+        if (last || target->failed) save.End(target->status);
       });
 }
 
 void BackgroundSave::OnFileCreated() {
   has_file_ = target_->file != nullptr;
-  if (!has_file_) End();
+  if (!has_file_) End(persistence::Status(target_->status));
 }
 
-void BackgroundSave::End() {
-  if (ended_ == nullptr) return;
-  const persistence::Status status = target_->status;
-  std::exchange(ended_, nullptr)(status);
+// The callback may destroy this object.
+void BackgroundSave::End(const persistence::Status& status) {
+  if (ended_ != nullptr) std::exchange(ended_, nullptr)(status);
+}
+
+BufferHolder BackgroundSave::AsBufferHolder(std::string name) const {
+  return job_->AsBufferHolder(std::move(name), [self = self_] {
+    if (*self == nullptr) return;
+    (*self)->was_dropped_ = true;
+    (*self)->End(persistence::Status::Invalid(std::string(kOverBufferBudget)));
+  });
 }
 
 }  // namespace tessera

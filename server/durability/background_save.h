@@ -4,6 +4,7 @@
 #pragma once
 
 #include <atomic>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -38,6 +39,9 @@ class BackgroundSave {
   // Hands a small snapshot to the disk thread at once. The file is then completed even if this object is destroyed.
   void Detach();
   bool has_file() const { return has_file_; }
+  // Dropping it ends the save with an error.
+  BufferHolder AsBufferHolder(std::string name) const;
+  bool was_dropped() const { return was_dropped_; }
   uint64_t keys_done() const { return job_->keys_done(); }
   uint64_t field_expiries_left_out() const { return job_->field_expiries_left_out(); }
   size_t held_bytes() const { return job_->held_bytes(); }
@@ -59,13 +63,15 @@ class BackgroundSave {
                  const SnapshotJob::Options& options, Ended ended);
   void OnFileCreated();
   void Write(std::string chunk);
-  void End();
+  void End(const persistence::Status& status);
 
   DiskThread& disk_;
   std::shared_ptr<Target> target_;
   Ended ended_;
   bool has_file_ = true;
-  bool is_detached_ = false;
+  bool is_detached_ = false, was_dropped_ = false;
+  // The jobs of the disk thread do not own their chunks, so that a dropped save frees them even if the disk hangs.
+  std::deque<std::shared_ptr<std::string>> unwritten_;
   std::shared_ptr<BackgroundSave*> self_;  // null inside once destroyed: late completions then do nothing
   std::unique_ptr<SnapshotJob> job_;
 

@@ -27,6 +27,8 @@ class DiskEntries {
   // True at the limit of concurrent reads.
   bool is_full() const { return reading_ >= kReadsMax || reading_bytes_ >= kReadBytesMax; }
   size_t held_bytes() const { return held_bytes_; }
+  // The size of the values whose reads have not begun.
+  size_t waiting_value_bytes() const { return value_bytes_ - reading_bytes_; }
   Entry& front() { return entries_.front(); }
 
   void Push(int db, store::EntryRef entry, persistence::EntryHeader header) {
@@ -34,6 +36,7 @@ class DiskEntries {
     entries_.push_back({db, std::string(entry.key()), header, store::CompressedValues::OriginalBytesOf(entry),
                         store::DiskValue(entry), std::make_unique<store::CompressedCopy>(entry, std::string())});
     held_bytes_ += BytesOf(entries_.back());
+    value_bytes_ += entries_.back().value_bytes;
     StartReads();
   }
 
@@ -43,6 +46,7 @@ class DiskEntries {
     entries_.pop_front();
     entry.copy->set_frame(entry.value.Bytes());
     held_bytes_ -= BytesOf(entry);
+    value_bytes_ -= entry.value_bytes;
     --reading_;
     reading_bytes_ -= entry.value_bytes;
     StartReads();
@@ -65,7 +69,7 @@ class DiskEntries {
   }
 
   std::deque<Entry> entries_;
-  size_t reading_ = 0, reading_bytes_ = 0, held_bytes_ = 0;
+  size_t reading_ = 0, reading_bytes_ = 0, held_bytes_ = 0, value_bytes_ = 0;
 };
 
 }  // namespace tessera

@@ -70,6 +70,12 @@ bool Durability::Work() {
   return more;
 }
 
+void Durability::ListBufferHolders(BufferHolders& holders) const {
+  if (save_ != nullptr) holders.push_back(save_->AsBufferHolder("the save of the RDB file"));
+  if (const BackgroundSave* rewrite = aof_.running_rewrite())
+    holders.push_back(rewrite->AsBufferHolder("the rewrite of the AOF"));
+}
+
 int64_t Durability::now_s() const { return loop_.now().unix_s(); }
 
 bool Durability::dataset_incomplete() const {
@@ -258,7 +264,7 @@ DiskState Durability::disk_state() const {
 }
 
 std::string Durability::WriteRefusal() const {
-  if (config_.stop_writes_on_bgsave_error && !figures_.last_bgsave_ok && !config_.save.empty())
+  if (config_.stop_writes_on_bgsave_error && !figures_.last_bgsave_ok && !config_.save.empty() && !excuses_failed_save_)
     return "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. Commands "
            "that may modify the data set are disabled, because this instance is configured to report errors during "
            "writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for "
@@ -414,6 +420,8 @@ void Durability::BackgroundSaveEnded(const persistence::Status& status) {
   last_save_had_no_file_ = !save_->has_file();
   figures_.rdb_last_held_bytes = save_->held_bytes_max();
   figures_.last_bgsave_time_s = loop_.now().mono_ms() / 1000 - save_started_s_;
+  // One stall of the disk must not stop all writes. After a second one, only that lets a save succeed.
+  excuses_failed_save_ = save_->was_dropped() && figures_.last_bgsave_ok;
   figures_.last_bgsave_ok = status.ok();
   services_.activity.AddEvent(status.ok() ? "Saved the RDB file" : "Failed to save the RDB file");
   if (status.ok()) {

@@ -76,6 +76,7 @@ class Durability {
   int64_t SyncedStreamOffset() const { return aof_.SyncedStreamOffset(); }
   void Cron();  // every 100 ms: save points, everysec, automatic rewriting
   // Gathered for the AOF and not written yet.
+  void ListBufferHolders(BufferHolders& holders) const;
   size_t aof_buffer_bytes() const { return aof_.buffered(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
@@ -199,6 +200,7 @@ class Durability {
   bool save_scheduled_ = false, rewrite_scheduled_ = false;
   std::unique_ptr<BackgroundSave> save_;  // under way
   SaveReason save_reason_ = SaveReason::kBackground;
+  bool excuses_failed_save_ = false;
   bool save_again_ = false;  // SAVE was sent during another client's
   bool last_save_had_no_file_ = false;
   uint64_t last_ended_save_ = 0;

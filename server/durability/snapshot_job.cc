@@ -13,7 +13,10 @@ namespace tessera {
 namespace {
 
 constexpr size_t kChunkBytes = 64 << 10;
-constexpr size_t kUnconsumedMax = 8 << 20;
+constexpr size_t kUnconsumedMax = 4 << 20;
+// With this much in old entries, the snapshot gets as much time as the clients that change them.
+constexpr size_t kBehindBytes = 1 << 20;
+constexpr SliceBudget kBudgetWhileBehind = {.min_us = 100, .max_us = 5 * kSliceUs, .own_share = 1, .others_share = 1};
 constexpr size_t kEntriesPerStep = 16;
 constexpr size_t kPartsPerStep = 512;
 // Larger values are told in slices of about this size.
@@ -57,6 +60,17 @@ SnapshotJob::SnapshotJob(store::Keyspace& keyspace, const Options& options, Sink
 SnapshotJob::~SnapshotJob() {
   for (const Waiting& waiting : waiting_)
     if (waiting.held != nullptr) keyspace_.Release(waiting.held);
+}
+
+BufferHolder SnapshotJob::AsBufferHolder(std::string name, std::function<void()> drop, size_t unsent_bytes) const {
+  const size_t usual = std::min(unconsumed_ + unsent_bytes, kUnconsumedMax + kUnconsumedMax / 4);
+  return {.kind = BufferHolder::Kind::kSnapshot,
+          .name = std::move(name),
+          .bytes = snapshot_->held().copies + unsent_bytes - usual,
+          .shared_bytes = waiting_values_bytes_,
+          .disk_bytes = on_disk_.waiting_value_bytes(),
+          .progress = consumed_ - std::min<uint64_t>(consumed_, unsent_bytes),
+          .drop = std::move(drop)};
 }
 
 void SnapshotJob::SelectDatabase(int db) {
@@ -228,7 +242,8 @@ bool SnapshotJob::Step() {
   if (complete_) return false;
   const int64_t now_us = MonotonicUs();
   const int64_t others_us = interrupted_us_ == 0 ? 0 : now_us - std::exchange(interrupted_us_, 0);
-  const Slice slice(now_us, budget_.LengthUs(others_us));
+  const bool is_behind = waiting_bytes_ + on_disk_.held_bytes() > kBehindBytes;
+  const Slice slice(now_us, (is_behind ? kBudgetWhileBehind : budget_).LengthUs(others_us));
   while (unconsumed_ < kUnconsumedMax) {
     if (pace_.on() && pace_.WaitUs(MonotonicUs()) > 0) {
       if (!buffer_.empty()) HandOver();

@@ -12,6 +12,7 @@
 #include "persistence/aof/aof_writer.h"
 #include "persistence/rdb/rdb_writer.h"
 #include "persistence/result.h"
+#include "server/base/buffer_holder.h"
 #include "server/durability/disk_entries.h"
 #include "server/durability/key_pace.h"
 #include "server/store/compressed_values.h"
@@ -61,7 +62,12 @@ class SnapshotJob final : public store::SnapshotVisitor {
   bool between_commands() const { return between_commands_; }
   // Once complete: whether what was handed over can be read back.
   persistence::Status status() const;
-  void Consumed(size_t bytes) { unconsumed_ -= bytes; }
+  void Consumed(size_t bytes) {
+    unconsumed_ -= bytes;
+    consumed_ += bytes;
+  }
+  // Its cost beyond what every snapshot needs. `unsent_bytes` are consumed, but still in the buffer of a socket.
+  BufferHolder AsBufferHolder(std::string name, std::function<void()> drop, size_t unsent_bytes = 0) const;
 
   uint64_t field_expiries_left_out() const { return rdb_.field_expiries_left_out(); }
   // Memory the snapshot costs: what is written and not consumed, old entries that wait. Copies of large values that
@@ -114,6 +120,7 @@ class SnapshotJob final : public store::SnapshotVisitor {
   KeyPace pace_;
   const SliceBudget budget_;
   size_t unconsumed_ = 0;
+  uint64_t consumed_ = 0;
   size_t expanded_bytes_ = 0;  // of the compressed values that have come since the walk last advanced
   bool complete_ = false, between_commands_ = true;
   int64_t interrupted_us_ = 0;  // when the last slice ran out of time; 0 = it ended otherwise

@@ -9,7 +9,7 @@
 //
 // The keyspace alone reports how much was freed. The limit does not count:
 //   - the output for replicas and the AOF, which eviction would only make grow
-//   - the memory of clients, links, queries and scripts, so that a read never evicts; they have own limits
+//   - the memory of clients, links, queries and scripts, so that a read never evicts; see buffer_budget.h
 //   - what is deleted, but is being freed on another thread or is needed by a snapshot
 // Loop thread.
 #pragma once

@@ -26,6 +26,7 @@ class SharedCatalog;
 class ActivityLog;
 class BlockedKeys;
 class Blocking;
+class BufferBudget;
 class ClientLimits;
 class Clients;
 class ClusterShell;
@@ -104,6 +105,7 @@ struct Services {
   MemoryMeter& memory;          // used memory
   QueryMemory& queries;         // query-memory-limit
   Eviction& eviction;           // maxmemory
+  BufferBudget& buffers;        // the memory that maxmemory does not count
   Compaction& compaction;       // returns fragmented memory
   Compression& compression;     // value-compression
   LazyFree& lazy_free;          // frees large values on its thread

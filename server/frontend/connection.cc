@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <bit>
 #include <cassert>
 #include <cstring>
 #include <span>
@@ -14,6 +15,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
+#include "server/execution/buffer_budget.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/frontend.h"
 #include "server/proxy/proxy.h"
@@ -29,6 +31,8 @@ namespace {
 // Execution pauses for a client with this much unsent output, until it has read half of it. Its input is still read, up
 // to client-query-buffer-limit, because many clients write their whole pipeline before they read.
 constexpr size_t kOutputPause = 32 << 20;
+// While the memory for buffers is short, this replaces it, and also limits the input of a client that cannot go on.
+constexpr size_t kShortPause = 1 << 20;
 // The input limit of a client that is not logged in. Its requests can pile up only while they are held back.
 constexpr size_t kInputBeforeLoginMax = 1 << 20;
 // The most buffered input that one client may execute in one loop iteration.
@@ -85,9 +89,22 @@ void Connection::PostRead() {
 [[gnu::noinline]] void Connection::Watch() {
   if (closed_) return;
   // Keep reading from blocked clients to detect a disconnect. Otherwise BLPOP could pop an element for a closed client.
-  if (!Want(!close_after_reply_ && !input_ended_ && !throttled_, socket_full_))
+  input_paused_ = reader_.buffered_bytes() >= kShortPause && MustPauseInput();
+  if (!Want(!close_after_reply_ && !input_ended_ && !throttled_ && !input_paused_, socket_full_))
     return CloseNow("out of system resources");
-  if (stream_->HasBuffered()) PostRead();
+  if (stream_->HasBuffered() && !input_paused_) PostRead();
+}
+
+// The rest of a long pipeline then waits in the client instead of in this server's memory.
+[[gnu::noinline]] bool Connection::MustPauseInput() const {
+  const BufferBudget& buffers = frontend_.services().buffers;
+  if (session_.blocked.kind == BlockKind::kPaused) return buffers.is_on();
+  return reads_slowly_ && buffers.pauses_pipelines();
+}
+
+[[gnu::noinline]] bool Connection::HasTooMuchOutput() const {
+  const size_t pause = frontend_.services().buffers.pauses_pipelines() ? kShortPause : kOutputPause;
+  return session_.out.size() >= (reads_slowly_ ? pause / 2 : pause);
 }
 
 void Connection::Throttle(bool on) {
@@ -95,7 +112,7 @@ void Connection::Throttle(bool on) {
 }
 
 inline bool Connection::MayProcess() {
-  reads_slowly_ = session_.out.size() >= (reads_slowly_ ? kOutputPause / 2 : kOutputPause);
+  reads_slowly_ = session_.out.size() >= kShortPause / 2 && HasTooMuchOutput();
   // A write executed after a shutdown's last save would be acknowledged and lost.
   // A replica's acknowledgements are processed however much output it has pending.
   return !closed_ && !close_after_reply_ && !session_.is_blocked() && !frontend_.loop().stopped() &&
@@ -237,9 +254,11 @@ void Connection::Process(ReadBuffers& input) {
 
 [[gnu::noinline]] void Connection::CountInput(size_t argument_bytes) {
   const Transaction& transaction = session_.transaction;
-  const size_t bytes = reader_.allocated() + argument_bytes + transaction.bytes +
+  const size_t bytes = reader_.allocated() - reader_.capacity() + argument_bytes + transaction.bytes +
                        transaction.commands.size() * 2 * sizeof(QueuedCommand);
-  session_.input.Set(bytes + bytes / 4);  // the allocator rounds up
+  // The allocator rounds up to four sizes for each doubling.
+  const size_t step = std::max<size_t>(std::bit_floor(reader_.capacity()) / 4, 1);
+  session_.input.Set(((reader_.capacity() + step - 1) & ~(step - 1)) + bytes + bytes / 4);
   frontend_.spare_input_share_.Set(frontend_.spare_input_.capacity);
 }
 

@@ -76,6 +76,7 @@ class Connection final : public SessionLink,
   bool OutputFull() override;
   void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
+  size_t BytesInFlight() const override;
   ByteStream* stream() override { return stream_.get(); }
   void BecomeLinkFrom(std::string_view node_id) override;
 
@@ -115,6 +116,8 @@ class Connection final : public SessionLink,
   void CountInput(size_t argument_bytes = 0);
   size_t RejectInput(const ReadBuffers& input);  // consumes all of it
   bool MayProcess();
+  bool HasTooMuchOutput() const;
+  bool MustPauseInput() const;
   // How many bytes of output may leave now.
   size_t Sendable();
   void FailHeldOutput(std::string_view reason);
@@ -128,7 +131,7 @@ class Connection final : public SessionLink,
   RequestReader reader_;
   ReadBuffers* read_ahead_ = nullptr;  // the result of ReadAhead, until OnReadable takes it
   bool socket_full_ = false, closed_ = false, in_flush_list_ = false, resume_posted_ = false;
-  bool read_posted_ = false, throttled_ = false;
+  bool read_posted_ = false, throttled_ = false, input_paused_ = false;
   bool in_held_list_ = false;
   bool is_restricted_ = false;  // it is in the reserve, and not of a node
   bool close_after_reply_ = false;

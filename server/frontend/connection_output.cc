@@ -1,10 +1,14 @@
 // The output side of a connection: the reply barrier, sending, and client-output-buffer-limit.
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 
 #include "server/clients/client_limits.h"
 #include "server/config/config.h"
+#include "server/execution/buffer_budget.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/connection.h"
@@ -153,7 +157,7 @@ bool Connection::OutputFull() {
   const int64_t hard_bytes = LimitOf(session_, frontend_.services().config).hard_bytes;
   output_full_ = hard_bytes != 0 && bytes - kOutputNotCounted > static_cast<size_t>(hard_bytes);
   if (output_full_) frontend_.ScheduleFlush(*this);
-  return output_full_;
+  return output_full_ || frontend_.services().buffers.WillDrop(session_);
 }
 
 [[gnu::noinline]] void Connection::CheckOutputLimit(int64_t now_ms) {
@@ -181,6 +185,12 @@ bool Connection::OutputFull() {
   log::Warning("Closing client {} ({}): {} bytes of unread replies exceed client-output-buffer-limit", session_.id,
                session_.peer, used);
   CloseNow("output buffer limit");
+}
+
+size_t Connection::BytesInFlight() const {
+  int bytes = 0;
+  if (closed_ || ioctl(fd(), SIOCOUTQ, &bytes) != 0) return 0;
+  return std::min<size_t>(static_cast<size_t>(bytes), session_.network_out);  // TLS adds some
 }
 
 void Connection::OutputPending() { frontend_.ScheduleFlush(*this); }

@@ -182,6 +182,7 @@ void Frontend::Cron() {
   for (auto& connection : due) {
     Session& session = connection->session();
     connection->CheckOutputLimit(now_us / 1000);
+    if (connection->reads_slowly_ && !session.executing) connection->Resume();  // memory may no longer be short
     if (now_us - session.last_interaction_us > spare_after_us) {
       session.out.ReleaseSpare();
       connection->stream_->ReleaseSpare();

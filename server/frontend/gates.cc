@@ -16,6 +16,7 @@
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/execution/buffer_budget.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/eviction.h"
 #include "server/execution/execution_unit.h"
@@ -136,6 +137,8 @@ bool MayWriteOtherDatabase(const Session& session, const RequestFlags& flags) {
   if (services_.durability.delays_writes() && RunsWrite(session, row, argv)) [[unlikely]]
     return Hold(session, Obstacle::Reason::kDisk, now_us);
   if (IsPaused(session, row, argv, now_us / 1000)) return HoldForPause(session, now_us);
+  if (services_.buffers.is_on() && services_.buffers.MayDelay() && WaitsForMemory(session, row, argv)) [[unlikely]]
+    return Hold(session, Obstacle::Reason::kMemory, now_us);
   // This comes last, because the other gates may move values to the disk.
   return services_.value_waits != nullptr ? JudgeValues(session, row, argv, refusal) : Verdict::kPass;
 }
@@ -312,6 +315,11 @@ bool Gates::AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv
   return flags.has(kWrite) && (flags.is_transaction || !session.transaction.open);
 }
 
+[[gnu::noinline]] bool Gates::WaitsForMemory(const Session& session, const CommandRow& row, Argv argv) {
+  if (session.kind != SessionKind::kNormal || session.via_proxy_port || row.has(kWhilePaused)) return false;
+  return services_.buffers.Delays(footprints_.Of(session, row, argv));
+}
+
 [[gnu::noinline]] Gates::Verdict Gates::JudgeUnsaved(Session& session, const CommandRow& row, Argv argv, int64_t now_us,
                                                      Error& refusal) {
   const SaveWaits& waits = services_.bus->save_waits();
@@ -361,6 +369,8 @@ bool Gates::MustWait(const Session& session, const CommandRow& row, Argv argv, i
 }
 
 bool Gates::HoldImportBack(Session& source, int64_t now_us) {
+  if (services_.buffers.delays_writes())
+    return services_.clients.held().Hold(source, {Obstacle::Reason::kMemory}, now_us);
   const bool is_paused = services_.clients.writes_paused(now_us / 1000);
   if (!is_paused && !services_.cluster->imports().WaitsForScript()) return false;
   services_.clients.held().Hold(source, {is_paused ? Obstacle::Reason::kPause : Obstacle::Reason::kScript}, now_us);

@@ -1,4 +1,5 @@
 // Figures of the process: server, clients, memory, processor.
+#include "server/execution/buffer_budget.h"
 #include "server/memory/compression.h"
 #include "server/metrics/metrics_rows.h"
 
@@ -372,6 +373,14 @@ constexpr MetricRow kMemory[] = {
      kGauge,
      [](Source s) { return Uint(s.services.eviction.NotCounted()); },
      {"mem_not_counted_for_eviction_bytes", "Used bytes that maxmemory does not count."}},
+    {"mem_buffers",
+     kGauge,
+     [](Source s) { return Uint(s.services.buffers.UsedBytes()); },
+     {"mem_buffers_bytes", "Memory of clients, replication, snapshots and queries."}},
+    {"buffer_budget",
+     kGauge,
+     [](Source s) { return Uint(s.services.buffers.BudgetBytes()); },
+     {"memory_max_buffer_bytes", "Memory that those buffers may use at present. 0 means no limit."}},
     {"mem_queries",
      kGauge,
      [](Source s) { return Uint(s.services.queries.held()); },

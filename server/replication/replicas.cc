@@ -9,14 +9,13 @@
 #include <algorithm>
 
 #include "server/base/random.h"
+#include "server/clients/client_buffers.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/durability/background_save.h"
 #include "server/durability/rdb_options.h"
 #include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
-#include "server/memory/container_memory.h"
-#include "server/memory/memory_usage.h"
 #include "server/net/event_loop.h"
 #include "server/records/activity_log.h"
 #include "server/records/log.h"
@@ -48,10 +47,6 @@ UnknownWords WordsUnknownTo(const Session::ReplicaSide& side) {
 constexpr size_t kUnsentMax = 4 << 20;
 constexpr int64_t kRefillMs = 5;
 constexpr size_t kImageChunk = 256 << 10;
-// In a container: above this share of its memory, replicas for which alone more than this is held are given up.
-constexpr uint64_t kContainerPercentMax = 92;
-constexpr size_t kHeldAlways = 16 << 20;
-constexpr size_t kHeldAlwaysPercent = 3;  // of a small container
 
 // What an image holds. One serves all who want the same.
 struct Contents {
@@ -72,6 +67,10 @@ struct Contents {
 std::string PeerIpOf(const Session& session) {
   const std::string ip = session.peer.substr(0, session.peer.rfind(':'));
   return ip.starts_with('[') ? ip.substr(1, ip.size() - 2) : ip;
+}
+
+std::string NameInBudget(const Session& session) {
+  return fmt::format("replica {}:{} (client {})", Replicas::AddressOf(session), session.replica->port, session.id);
 }
 
 }  // namespace
@@ -166,6 +165,17 @@ class Replicas::Snapshot {
     size_t count = 0;
     ForEachTarget([&count](Session&) { ++count; });
     return count;
+  }
+  void ListBufferHolders(BufferHolders& holders) {
+    if (save_ != nullptr) return holders.push_back(save_->AsBufferHolder("the snapshot for the replicas"));
+    // The slowest receiver holds the snapshot up.
+    const Session* slowest = nullptr;
+    ForEachTarget([&](const Session& session) {
+      if (slowest == nullptr || session.out.size() > slowest->out.size()) slowest = &session;
+    });
+    if (slowest == nullptr) return;
+    holders.push_back(job_->AsBufferHolder("the snapshot for " + NameInBudget(*slowest),
+                                           CloserOf(owner_.services_.clients, *slowest), slowest->out.size()));
   }
   const std::string& error() const { return error_; }
   const std::string& path() const { return path_; }
@@ -461,10 +471,27 @@ int64_t Replicas::UnreadFrom() const {
   return from;
 }
 
-// Without the replica's buffer the server lives on; with it the kernel would end both.
-bool Replicas::NearContainerLimit() const {
-  const size_t limit = services_.container_memory.limit_bytes;
-  return limit != 0 && AnonymousResidentBytes() > limit / 100 * kContainerPercentMax;
+void Replicas::ListBufferHolders(BufferHolders& holders) const {
+  // A replica that loads its snapshot reads nothing, but sends a line feed every second.
+  constexpr int64_t kHeartbeatMs = 1500;
+  if (snapshot_ != nullptr) snapshot_->ListBufferHolders(holders);
+  for (const Session* session : replicas_) {
+    const Session::ReplicaSide& side = *session->replica;
+    const bool is_receiving = side.state == State::kReceiving;
+    const int64_t beyond_backlog = side.fed == side.kNoStream ? 0 : services_.replication.backlog()->first() - side.fed;
+    const bool is_silent = loop_.now().mono_ms() - std::max(HeardMs(*session), side.image_taken_ms) > kHeartbeatMs;
+    // A snapshot always keeps the output filled, and reports only what is beyond that.
+    const size_t output = is_receiving ? std::min(session->out.size(), is_silent ? kUnsentMax : 0) : session->out.size();
+    const size_t bytes = output + static_cast<size_t>(std::max<int64_t>(0, beyond_backlog));
+    if (bytes == 0) continue;
+    holders.push_back({.kind = BufferHolder::Kind::kReplica,
+                       .name = NameInBudget(*session),
+                       .bytes = bytes,
+                       .progress = is_receiving ? 0 : session->network_out,  // its stream waits behind the snapshot
+                       .may_be_stuck = is_silent,
+                       .has_own_limit = HasExplicitOutputLimit(services_.config, config::kClientReplica),
+                       .drop = CloserOf(services_.clients, *session)});
+  }
 }
 
 void Replicas::CronOf(Session& session) {
@@ -490,14 +517,6 @@ void Replicas::CronOf(Session& session) {
           fmt::format("the dataset now has {}; a full sync will show whether it supports them", missing->name));
     return give_up(
         fmt::format("the dataset now has {}, which it does not support: use {}", missing->name, missing->servers));
-  }
-  const int64_t beyond_backlog = services_.replication.backlog()->first() - side.fed;
-  const size_t held = session.out.size() + static_cast<size_t>(std::max<int64_t>(0, beyond_backlog));
-  const size_t held_always = std::min(kHeldAlways, services_.container_memory.limit_bytes / 100 * kHeldAlwaysPercent);
-  if (held > held_always && NearContainerLimit()) {
-    ++services_.stats.client_output_buffer_limit_disconnections;
-    return give_up(
-        fmt::format("{} bytes are buffered for it alone and the container's memory is nearly used up", held));
   }
   // A replica says nothing before it has the whole image; that it takes some shows that it lives.
   const uint64_t taken = std::min(session.network_out, side.image_end);

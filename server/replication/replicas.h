@@ -20,6 +20,7 @@
 
 #include "persistence/files/file_system.h"
 #include "persistence/rdb/rdb_value_writer.h"
+#include "server/base/buffer_holder.h"
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
@@ -90,6 +91,7 @@ class Replicas {
   // From here on somebody has still to read the backlog.
   int64_t UnreadFrom() const;
   void Cron();
+  void ListBufferHolders(BufferHolders& holders) const;
 
   // Of the snapshot that is being made for a full synchronisation, with or without a disk.
   struct SnapshotProgress {
@@ -126,7 +128,6 @@ class Replicas {
   void SendImage(Session& session);
   void SendStream(Session& session);
   void CronOf(Session& session);
-  bool NearContainerLimit() const;
   bool Work();
 
   EventLoop& loop_;

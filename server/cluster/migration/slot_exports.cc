@@ -11,6 +11,7 @@
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"
 #include "server/base/random.h"
+#include "server/clients/client_buffers.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/migration_checksum.h"
@@ -54,6 +55,7 @@ struct SlotExports::Job {
   protocol::RequestParser parser;
   std::string changes = {};  // since the snapshot, not handed to the link yet
   int db = kNoDatabase;      // selected by `changes`
+  uint64_t sent_bytes = 0;
   bool in_transaction = false, multi_sent = false;
   bool pause_wanted = false, grant_wanted = false;
   bool to_tessera = false;
@@ -127,6 +129,7 @@ void SlotExports::Heard(const Session& session, std::string_view word) {
 }
 
 void SlotExports::Send(Job& job, std::string_view bytes) {
+  job.sent_bytes += bytes.size();
   if (job.to_tessera) job.checksum.AddBytes(bytes);
   if (job.link != nullptr) return job.link->Send(bytes);
   const uint64_t id = job.record->state == State::kSnapshot ? job.snapshot_session_id : job.session_id;
@@ -148,6 +151,27 @@ size_t SlotExports::buffer_bytes() const {
   size_t bytes = 0;
   for (const auto& job : jobs_) bytes += job->changes.capacity();
   return bytes;
+}
+
+void SlotExports::ListBufferHolders(BufferHolders& holders) {
+  for (const auto& job : jobs_) {
+    if (job->ended() || job->record->state == State::kGranted) continue;
+    const std::string name = "slot migration " + job->record->id;
+    const auto drop = [this, record = job->record] {
+      for (const auto& known : jobs_)
+        if (known->record == record && record->state != State::kGranted) End(*known, State::kFailed, kOverBufferBudget);
+    };
+    const size_t in_link = Unsent(*job) - job->changes.size();
+    const bool sends_snapshot = job->snapshot != nullptr;
+    if (sends_snapshot) holders.push_back(job->snapshot->AsBufferHolder("the snapshot for " + name, drop, in_link));
+    holders.push_back({.kind = BufferHolder::Kind::kReplica,
+                       .name = name,
+                       .bytes = job->changes.capacity() + (sends_snapshot ? 0 : in_link),
+                       .progress = sends_snapshot ? 0 : job->sent_bytes - std::min<uint64_t>(job->sent_bytes, in_link),
+                       .may_be_stuck = loop_.now().mono_ms() - job->heard_ms > 2 * kExportAckEveryMs,
+                       .has_own_limit = HasExplicitOutputLimit(services_.config, config::kClientReplica),
+                       .drop = drop});
+  }
 }
 
 size_t SlotExports::Unsent(const Job& job) const {

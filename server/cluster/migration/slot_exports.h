@@ -32,6 +32,7 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "server/base/buffer_holder.h"
 #include "server/clients/held_requests.h"
 #include "server/cluster/migration/slot_migration.h"
 #include "server/execution/footprint.h"
@@ -68,6 +69,7 @@ class SlotExports final : public CommandListener {
   bool IsHandingOver(cluster::Slot slot) const { return written_later_[slot]; }
   // The memory of the data that waits for the targets. Eviction does not count it.
   size_t buffer_bytes() const;
+  void ListBufferHolders(BufferHolders& holders);
   void SlotMapChanged();
   void Cron();
   void OnCommand(int db, std::span<const std::string_view> command) override;

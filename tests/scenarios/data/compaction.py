@@ -108,7 +108,7 @@ def test_a_stalled_replica_does_not_overfill_a_container(options):
         eventually(lambda: replica.info("replication")["master_link_status"] == "up", 120, "the replica is synchronised")
         replica.stop()
         refusals(client, (("SET", i, "w" * 20_000) for i in range(5000)))
-        eventually(lambda: "buffered for it alone" in server.log(), 60, "the replica is disconnected")
+        eventually(lambda: "used up: dropping replica" in server.log(), 60, "the replica is disconnected")
         eventually(lambda: client("SET", "last", "v") == b"OK", 120, "writes are accepted")
 
 

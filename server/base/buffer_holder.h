@@ -1,0 +1,34 @@
+// A client, a replica or a snapshot for which the server holds memory that maxmemory does not count. Its owner
+// describes it to the budget of these buffers (memory/buffer_policy.h).
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tessera {
+
+struct BufferHolder {
+  // kReader has unread replies, and kSender is sending a large request. The target of a migration is a kReplica too.
+  enum class Kind : uint8_t { kReader, kSubscriber, kMonitor, kSender, kReplica, kSnapshot };
+
+  Kind kind = Kind::kReader;
+  std::string name = {};  // for the log; it also identifies the holder from one list to the next
+  uint64_t bytes = 0;
+  uint64_t shared_bytes = 0;  // of a snapshot's values that the keys may still have
+  uint64_t disk_bytes = 0;    // of a snapshot's values in tiering-dir
+  uint64_t progress = 0;      // the bytes that it has read or sent so far
+  bool may_be_stuck = true;   // false while it waits for this node, or is known to be busy
+  bool is_forwarded = false;  // its progress is reported in large steps
+  bool has_own_limit = false;
+  // Ends it. It is called later, between commands, so it must cope with a holder that has gone.
+  std::function<void()> drop = {};
+};
+
+using BufferHolders = std::vector<BufferHolder>;
+
+inline constexpr std::string_view kOverBufferBudget = "it was too slow, and its buffers exceeded the memory budget";
+
+}  // namespace tessera
