@@ -33,6 +33,7 @@
 #include "server/config/option_help.h"
 #include "server/config/option_warnings.h"
 #include "server/config/options.h"
+#include "server/config/special_options.h"
 #include "server/durability/append_only_file.h"
 #include "server/durability/file_check.h"
 #include "server/durability/left_files.h"
@@ -197,8 +198,8 @@ int main(int argc, char** argv) {
   if (args.size() >= 2 && args[0] == "--print-option") return PrintOption(args[1], std::span(args).subspan(2));
 
   tessera::config::Options options(tessera::AllOptionsWithTypes());
-  options.mutable_config().memory_limit =
-      tessera::UsableMemory(tessera::ReadContainerMemory(), tessera::SystemMemory());
+  tessera::config::SetMemoryLimit(options.mutable_config(),
+                                  tessera::UsableMemory(tessera::ReadContainerMemory(), tessera::SystemMemory()));
   const tessera::CommandTable commands = tessera::AllCommands();
   tessera::acl::Users users(commands);  // which only tell whether the rules are good
   std::vector<std::string> warnings;    // the log is not open yet

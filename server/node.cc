@@ -348,14 +348,16 @@ void Node::Shell::SayMemoryLimit() const {
 
 // A container's limit may be changed while it runs.
 void Node::Shell::CheckMemoryLimit() {
-  ContainerMemory now = ReadContainerMemory();
-  if (now.limit_bytes == container_memory.limit_bytes) return;
-  container_memory = std::move(now);
-  auto& mutable_config = services.options.mutable_config();
-  mutable_config.memory_limit = UsableMemory(container_memory, SystemMemory());
-  config::ResolveMaxmemory(mutable_config);
+  if (config.container_share.Of(ReadContainerMemory().limit_bytes) == container_memory.limit_bytes) return;
+  ReadMemoryLimit();
   log::Notice("The memory limit of the container has changed");
   SayMemoryLimit();
+}
+
+void Node::Shell::ReadMemoryLimit() {
+  container_memory = ReadContainerMemory();
+  config::SetMemoryLimit(services.options.mutable_config(), UsableMemory(container_memory, SystemMemory()));
+  container_memory.limit_bytes = config.container_share.Of(container_memory.limit_bytes);
   eviction.OptionsChanged();
   buffers.OptionsChanged();
   client_limits.OptionsChanged();
@@ -424,6 +426,7 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("Failed listening for monitoring: {}. Exiting.", error.text());
     return 1;
   }
+  p.container_memory.limit_bytes = p.config.container_share.Of(p.container_memory.limit_bytes);
   p.SayMemoryLimit();
   if (p.bus != nullptr) {
     if (const Error error = p.bus->Start()) {

@@ -65,6 +65,10 @@ void Node::Shell::WireMemoryOptions(config::Options& options) {
         client_limits.OptionsChanged();
         return std::string();
       });
+  options.Subscribe({"maxmemory-share", "container-share"}, [this](const Config&, const Config&) {
+    ReadMemoryLimit();
+    return std::string();
+  });
   options.Subscribe({"maxmemory-clients"}, [this](const Config&, const Config&) {
     client_limits.OptionsChanged();
     return std::string();

@@ -55,6 +55,7 @@ struct Node::Shell : Parts {
   void Cron();
   void SayMemoryLimit() const;
   void CheckMemoryLimit();
+  void ReadMemoryLimit();
   void FollowDirectory();
   void CheckCertificates();
   void InformCrashReport();

@@ -111,6 +111,18 @@ struct SavePoint {
 
 enum ClientClass : uint8_t { kClientNormal, kClientReplica, kClientPubSub, kClientClasses };
 
+// The part of a limit that belongs to one of the nodes of `tessera-cluster run`.
+struct Share {
+  uint32_t numerator = 1, denominator = 1;
+
+  bool is_whole() const { return numerator == denominator; }
+  // Rounds up, because a limit of 0 means none.
+  uint64_t Of(uint64_t bytes) const {
+    return bytes / denominator * numerator + (bytes % denominator * numerator + denominator - 1) / denominator;
+  }
+  bool operator==(const Share&) const = default;
+};
+
 // 0 means no limit.
 struct OutputBufferLimit {
   uint64_t hard_bytes;
@@ -191,6 +203,9 @@ struct Config {
   // What the container or the machine has, told by who starts the server; no option. 0: not known, per cents are no
   // limit.
   uint64_t memory_limit = 0;
+  // With shares, `maxmemory` and `memory_limit` are this node's parts of these two.
+  uint64_t whole_maxmemory = 0, whole_memory_limit = 0;
+  Share maxmemory_share, container_share;
   MaxmemoryPolicy maxmemory_policy;
   int64_t query_memory_limit;  // 0: automatic
   int64_t maxmemory_samples;

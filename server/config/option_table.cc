@@ -287,6 +287,11 @@ constexpr Option kOptions[] = {
     Heading("Memory and keyspace", Special("maxmemory", "0", kMaxmemoryOption)
                                        .Described("Memory limit: bytes, a percentage of the container's or machine's "
                                                   "memory, or auto for 70%. 0 means no limit.")),
+    Special("maxmemory-share", "1/1", kMaxmemoryShareOption, kHidden | kNodeLocal)
+        .Described("The fraction of maxmemory that this node may use. tessera-cluster run sets it."),
+    Special("container-share", "1/1", kContainerShareOption, kHidden | kNodeLocal)
+        .Described("The fraction of the container's or machine's memory that this node may use. tessera-cluster run "
+                   "sets it."),
     Enum<&Config::maxmemory_policy>("maxmemory-policy", "noeviction", kMaxmemoryPolicyChoices)
         .With(kUniform)
         .Described("Which keys to evict at maxmemory. With noeviction, commands that need memory fail instead."),

@@ -48,6 +48,15 @@ std::string Join(const std::vector<std::string>& words) {
 
 // maxmemory
 
+void ResolveMaxmemory(Config& config) {
+  const uint64_t limit = config.whole_memory_limit;
+  const auto percent = static_cast<uint64_t>(config.maxmemory_percent == kMaxmemoryAuto ? kMaxmemoryAutoPercent
+                                                                                        : config.maxmemory_percent);
+  if (percent != 0) config.whole_maxmemory = limit / 100 * percent + limit % 100 * percent / 100;
+  config.maxmemory = config.maxmemory_share.Of(config.whole_maxmemory);
+  config.memory_limit = config.container_share.Of(limit);
+}
+
 bool SetMaxmemory(Config& config, Words words, std::string& error) {
   if (words.size() != 1) {
     error = "wrong number of arguments";
@@ -65,7 +74,7 @@ bool SetMaxmemory(Config& config, Words words, std::string& error) {
     }
     percent = *number;
   } else if (const auto bytes = protocol::ParseMemorySize(text)) {
-    config.maxmemory = *bytes;
+    config.whole_maxmemory = *bytes;
   } else {
     error = "argument must be a memory value";
     return false;
@@ -78,13 +87,34 @@ bool SetMaxmemory(Config& config, Words words, std::string& error) {
 std::string GetMaxmemory(const Config& config) {
   if (config.maxmemory_percent == kMaxmemoryAuto) return "auto";
   if (config.maxmemory_percent != 0) return fmt::format("{}%", config.maxmemory_percent);
-  return fmt::format("{}", config.maxmemory);
+  return fmt::format("{}", config.whole_maxmemory);
 }
 
 Lines MaxmemoryLines(const Config& config, std::string_view name) {
   if (config.maxmemory_percent != 0) return {{fmt::format("{} {}", name, GetMaxmemory(config)), true}};
-  return {{fmt::format("{} {}", name, protocol::MemorySizeText(config.maxmemory)), config.maxmemory != 0}};
+  return {{fmt::format("{} {}", name, protocol::MemorySizeText(config.whole_maxmemory)), config.maxmemory != 0}};
 }
+
+// maxmemory-share and container-share
+
+template <Share Config::* kShare>
+struct ShareOption {
+  static bool Set(Config& config, Words words, std::string& error) {
+    const std::optional<Share> share = words.size() == 1 ? ParseShare(words[0]) : std::nullopt;
+    if (!share) {
+      error = "argument must be a positive fraction, such as 1/3";
+      return false;
+    }
+    config.*kShare = *share;
+    ResolveMaxmemory(config);
+    return true;
+  }
+  static std::string Get(const Config& config) { return ShareText(config.*kShare); }
+  static Lines ToLines(const Config& config, std::string_view name) {
+    return {{fmt::format("{} {}", name, Get(config)), config.*kShare != Share()}};
+  }
+  static constexpr SpecialKind Kind() { return {Set, Get, ToLines}; }
+};
 
 // save
 
@@ -387,6 +417,8 @@ bool IsPath(std::string_view value) { return value.find('/') != std::string_view
 }  // namespace
 
 constinit const SpecialKind kMaxmemoryOption = {SetMaxmemory, GetMaxmemory, MaxmemoryLines};
+constinit const SpecialKind kMaxmemoryShareOption = ShareOption<&Config::maxmemory_share>::Kind();
+constinit const SpecialKind kContainerShareOption = ShareOption<&Config::container_share>::Kind();
 constinit const SpecialKind kSaveOption = {SetSave, GetSave, SaveLines};
 constinit const SpecialKind kBindOption = AddressesOption<&Config::bind>::Kind();
 constinit const SpecialKind kMetricsBindOption = AddressesOption<&Config::metrics_bind>::Kind();
@@ -397,11 +429,20 @@ constinit const SpecialKind kClientOutputBufferLimitOption = {SetOutputBufferLim
 constinit const SpecialKind kNotifyKeyspaceEventsOption = {SetNotify, GetNotify, NotifyLines};
 constinit const SpecialKind kLatencyPercentilesOption = {SetPercentiles, GetPercentiles, PercentilesLines};
 
-void ResolveMaxmemory(Config& config) {
-  if (config.maxmemory_percent == 0) return;
-  const auto percent = static_cast<uint64_t>(config.maxmemory_percent == kMaxmemoryAuto ? kMaxmemoryAutoPercent
-                                                                                        : config.maxmemory_percent);
-  config.maxmemory = config.memory_limit / 100 * percent + config.memory_limit % 100 * percent / 100;
+std::optional<Share> ParseShare(std::string_view text) {
+  const size_t slash = text.find('/');
+  if (slash == text.npos) return std::nullopt;
+  const int64_t numerator = protocol::ParseInt64(text.substr(0, slash)).value_or(0);
+  const int64_t denominator = protocol::ParseInt64(text.substr(slash + 1)).value_or(0);
+  if (std::min(numerator, denominator) < 1 || std::max(numerator, denominator) > INT32_MAX) return std::nullopt;
+  return Share{static_cast<uint32_t>(numerator), static_cast<uint32_t>(denominator)};
+}
+
+std::string ShareText(Share share) { return fmt::format("{}/{}", share.numerator, share.denominator); }
+
+void SetMemoryLimit(Config& config, uint64_t bytes) {
+  config.whole_memory_limit = bytes;
+  ResolveMaxmemory(config);
 }
 
 std::string_view RefuseDbFilename(std::string_view value) {

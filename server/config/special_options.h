@@ -6,6 +6,7 @@
 namespace tessera::config {
 
 extern const SpecialKind kMaxmemoryOption;  // bytes, "75%" or "auto"
+extern const SpecialKind kMaxmemoryShareOption, kContainerShareOption;
 extern const SpecialKind kSaveOption;
 extern const SpecialKind kBindOption;
 extern const SpecialKind kMetricsBindOption;
@@ -15,8 +16,11 @@ extern const SpecialKind kClientOutputBufferLimitOption;
 extern const SpecialKind kNotifyKeyspaceEventsOption;
 extern const SpecialKind kLatencyPercentilesOption;
 
-// maxmemory in bytes from what it was given as, when memory_limit has changed.
-void ResolveMaxmemory(Config& config);
+// Takes the memory of the container or the machine, and derives memory_limit and maxmemory from it.
+void SetMemoryLimit(Config& config, uint64_t bytes);
+// "1/3"
+std::optional<Share> ParseShare(std::string_view text);
+std::string ShareText(Share share);
 
 // Whether it is host[:port[@bus-port]], with valid ports.
 bool IsNodeAddress(std::string_view word);

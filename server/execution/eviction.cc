@@ -246,6 +246,7 @@ Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
   running_ = result == Result::kRunning;
   data_after_ = Data();
   evicted_bytes_ += data_before - std::min(data_before, data_after_);
+  if (data_after_ < data_before) evicted_us_ = start_us;
   if (services_.latency.on()) services_.latency.Offer("eviction-cycle", MonotonicUs() - start_us);
   return result;
 }
@@ -267,6 +268,11 @@ int64_t Eviction::exceeded_now_ms(int64_t now_us) const {
 int64_t Eviction::exceeded_total_ms(int64_t now_us) const {
   const int64_t now = exceeded_since_us_ == 0 ? 0 : std::max<int64_t>(0, now_us - exceeded_since_us_);
   return (exceeded_total_us_ + now) / 1000;
+}
+
+bool Eviction::IsEvicting(int64_t now_us) const {
+  constexpr int64_t kRecentUs = 5'000'000;
+  return evicted_us_ != 0 && now_us - evicted_us_ < kRecentUs;
 }
 
 void Eviction::ResetFigures() { exceeded_total_us_ = exceeded_since_us_ = 0; }

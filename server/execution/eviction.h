@@ -83,6 +83,8 @@ class Eviction {
   // Milliseconds above the limit: since CONFIG RESETSTAT, and now if it is exceeded.
   int64_t exceeded_total_ms(int64_t now_us) const;
   int64_t exceeded_now_ms(int64_t now_us) const;
+  // Whether keys were evicted in the last few seconds.
+  bool IsEvicting(int64_t now_us) const;
   void ResetFigures();
 
  private:
@@ -127,6 +129,7 @@ class Eviction {
   uint64_t ceiling_ = 0;
   ContainerGuard guard_;
   uint64_t evicted_bytes_ = 0;  // since the start
+  int64_t evicted_us_ = 0;      // when the last keys went
   int64_t next_ceiling_warning_us_ = 0;
   bool running_ = false;
   size_t data_after_ = 0;  // when the last call ended

@@ -54,13 +54,12 @@ TEST(Config, StartsAtTheDefaults) {
 
 TEST(Maxmemory, MayBeAPartOfWhatThereIs) {
   Options options;
-  options.mutable_config().memory_limit = 1000;
+  SetMemoryLimit(options.mutable_config(), 1000);
   EXPECT_EQ(Set(options, {"maxmemory", "75%"}), "");
   EXPECT_EQ(options.config().maxmemory, 750u);
-  options.mutable_config().memory_limit = 199;
-  ResolveMaxmemory(options.mutable_config());
+  SetMemoryLimit(options.mutable_config(), 199);
   EXPECT_EQ(options.config().maxmemory, 149u);
-  options.mutable_config().memory_limit = 1000;
+  SetMemoryLimit(options.mutable_config(), 1000);
   EXPECT_EQ(GetOne(options, "maxmemory"), "75%");
   EXPECT_EQ(Set(options, {"maxmemory", "AUTO"}), "");
   EXPECT_EQ(options.config().maxmemory, 700u);
@@ -74,13 +73,24 @@ TEST(Maxmemory, FollowsTheLimit) {
   Options options;
   EXPECT_EQ(Set(options, {"maxmemory", "50%"}), "");
   EXPECT_EQ(options.config().maxmemory, 0u);  // of nobody knows what: no limit
-  options.mutable_config().memory_limit = 4000;
-  ResolveMaxmemory(options.mutable_config());
+  SetMemoryLimit(options.mutable_config(), 4000);
   EXPECT_EQ(options.config().maxmemory, 2000u);
   EXPECT_EQ(Set(options, {"maxmemory", "7"}), "");
-  options.mutable_config().memory_limit = 8000;
-  ResolveMaxmemory(options.mutable_config());
+  SetMemoryLimit(options.mutable_config(), 8000);
   EXPECT_EQ(options.config().maxmemory, 7u);
+}
+
+TEST(Maxmemory, IsDividedAmongTheNodesOfOneContainer) {
+  Options options;
+  SetMemoryLimit(options.mutable_config(), 1200);
+  EXPECT_EQ(Set(options, {"maxmemory-share", "1/3", "container-share", "1/4", "maxmemory", "50%"}), "");
+  EXPECT_EQ(options.config().maxmemory, 200u);
+  EXPECT_EQ(options.config().memory_limit, 300u);
+  EXPECT_EQ(Set(options, {"maxmemory", "2"}), "");
+  EXPECT_EQ(options.config().maxmemory, 1u);
+  EXPECT_EQ(GetOne(options, "maxmemory"), "2");
+  for (const char* text : {"1", "0/3", "1/0", "-1/3", "1/3/4", "/"})
+    EXPECT_NE(Set(options, {"maxmemory-share", text}), "") << text;
 }
 
 TEST(Maxmemory, RefusesOtherParts) {
@@ -94,7 +104,7 @@ TEST(Maxmemory, RefusesOtherParts) {
 
 TEST(Maxmemory, IsRewrittenAsItWasGiven) {
   Options options;
-  options.mutable_config().memory_limit = 1000;
+  SetMemoryLimit(options.mutable_config(), 1000);
   EXPECT_EQ(Set(options, {"maxmemory", "75%"}), "");
   EXPECT_NE(RewrittenText(options.config(), "maxmemory 1gb\n").find("maxmemory 75%\n"), std::string::npos);
   EXPECT_EQ(Set(options, {"maxmemory", "auto"}), "");

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/base/clock.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
@@ -43,7 +44,7 @@ void ShapeMemory::Describe(cluster::shape::Local& local) const {
   const uint64_t free_in_pages = Minus(keyspace.mapped_bytes(), keyspace.entry_bytes());
   local.data_bytes = std::max<uint64_t>(keyspace.entry_bytes() + keyspace.heap_bytes(),
                                         Minus(services_.eviction.Used(), overhead + free_in_pages));
-  const uint64_t limit = services_.eviction.limit();
+  const uint64_t limit = EvictsForImports() ? 0 : services_.eviction.limit();
   if (limit != 0) local.capacity_bytes = std::max<uint64_t>(1, Minus(limit, overhead));
   if (services_.tiering != nullptr) AddDisk(services_.tiering->figures(), local);
   if (limit == 0) return;
@@ -51,7 +52,14 @@ void ShapeMemory::Describe(cluster::shape::Local& local) const {
       overflow_ && limit <= overflow_->limit_bytes && local.now - overflow_->freed_ms < kRetryAfterOverflowMs;
 }
 
+// Clients fill all the memory that a cache is given, so it would never have room for more slots. In
+// `tessera-cluster run`, its share of the memory grows with its slots.
+bool ShapeMemory::EvictsForImports() const {
+  return services_.config.proxy_port_shared && services_.eviction.IsEvicting(MonotonicUs());
+}
+
 bool ShapeMemory::FreeImports(int64_t now_ms) {
+  if (EvictsForImports()) return false;
   if (services_.cluster->imports().FailForLackOfMemory()) overflow_ = {services_.eviction.limit(), now_ms};
   return overflow_ && now_ms - overflow_->freed_ms < kMemoryReturnsWithinMs;
 }

@@ -24,6 +24,8 @@ class ShapeMemory {
     int64_t freed_ms;
   };
 
+  bool EvictsForImports() const;
+
   Services& services_;
   std::optional<Overflow> overflow_;  // the last one
 };

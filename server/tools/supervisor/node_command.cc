@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include "server/config/option.h"
+#include "server/config/special_options.h"
 #include "server/net/socket_address.h"
 
 namespace tessera::tools::supervisor {
@@ -14,15 +15,17 @@ class NodeCommandBuilder {
   NodeCommandBuilder(const Setup& setup, const ClusterDirectory& directory, int number)
       : setup_(setup), directory_(directory), number_(number), command_(setup.server_arguments) {}
 
-  std::vector<std::string> Build(uint64_t maxmemory, uint64_t tiering_max_size) {
+  std::vector<std::string> Build(const NodeShares& shares) {
     command_.insert(command_.begin(), setup_.server);
     SetProcess();
     SetFiles();
     SetPorts();
     SetMembership();
     SetClientAddress();
-    Set("maxmemory", maxmemory);
-    if (tiering_max_size != 0) Set("tiering-max-size", tiering_max_size);
+    SetUnlessGiven("maxmemory", std::to_string(setup_.memory_bytes));
+    Set("maxmemory-share", config::ShareText(shares.maxmemory));
+    Set("container-share", config::ShareText(shares.container));
+    if (shares.disk_bytes != 0) Set("tiering-max-size", shares.disk_bytes);
     return command_;
   }
 
@@ -101,8 +104,8 @@ class NodeCommandBuilder {
 }  // namespace
 
 std::vector<std::string> NodeCommand(const Setup& setup, const ClusterDirectory& directory, int number,
-                                     uint64_t maxmemory, uint64_t tiering_max_size) {
-  return NodeCommandBuilder(setup, directory, number).Build(maxmemory, tiering_max_size);
+                                     const NodeShares& shares) {
+  return NodeCommandBuilder(setup, directory, number).Build(shares);
 }
 
 }  // namespace tessera::tools::supervisor

@@ -2,11 +2,12 @@
 #pragma once
 
 #include "server/tools/supervisor/cluster_directory.h"
+#include "server/tools/supervisor/memory_shares.h"
 #include "server/tools/supervisor/setup.h"
 
 namespace tessera::tools::supervisor {
 
 std::vector<std::string> NodeCommand(const Setup& setup, const ClusterDirectory& directory, int number,
-                                     uint64_t maxmemory, uint64_t tiering_max_size);
+                                     const NodeShares& shares);
 
 }  // namespace tessera::tools::supervisor

@@ -8,9 +8,12 @@
 namespace tessera::tools::supervisor {
 
 Error Reshaping::Advance() {
+  std::vector<int> numbers;
+  for (const auto& [number, node] : nodes_) numbers.push_back(number);
+  if (Error error = memory_.Step(numbers)) return error;
   if (Error error = CheckPlan()) return error;
   if (Error error = RemoveSurplusNodes()) return error;
-  return EqualiseMemory();
+  return memory_.Finish();
 }
 
 Error Reshaping::CheckPlan() {
@@ -62,17 +65,6 @@ Error Reshaping::RemoveSurplusNodes() {
       static_cast<void>(client_.Call(other, {"CLUSTER", "FORGET", id.text}));
   }
   return {};
-}
-
-Error Reshaping::EqualiseMemory() {
-  if (memory_.are_equal()) return {};
-  for (const auto& [option, share] :
-       {std::pair("tiering-max-size", memory_.EqualDiskShare()), std::pair("maxmemory", memory_.EqualShare())}) {
-    if (share == 0 || directory_.SharedOption(option)) continue;
-    for (const auto& [number, node] : nodes_)
-      if (Error error = client_.Call(number, {"CONFIG", "SET", option, std::to_string(share)})) return error;
-  }
-  return memory_.Equalise();
 }
 
 }  // namespace tessera::tools::supervisor

@@ -1,10 +1,10 @@
 // Follows the cluster from the start of its nodes until it has its shape. The nodes move the slots by themselves. This
-// class then removes the surplus nodes, and gives the others their final share of the memory.
+// class moves the memory with them, and then removes the surplus nodes.
 //
 // Each step relies only on what the nodes report at that moment, so the supervisor may be killed at any time.
 #pragma once
 
-#include "server/tools/supervisor/memory_shares.h"
+#include "server/tools/supervisor/memory_balancer.h"
 #include "server/tools/supervisor/node_client.h"
 #include "server/tools/supervisor/node_process.h"
 
@@ -13,7 +13,11 @@ namespace tessera::tools::supervisor {
 class Reshaping {
  public:
   Reshaping(const Setup& setup, ClusterDirectory& directory, MemoryShares& memory, NodeProcesses& nodes)
-      : setup_(setup), directory_(directory), memory_(memory), nodes_(nodes), client_(setup, directory) {}
+      : setup_(setup),
+        directory_(directory),
+        nodes_(nodes),
+        client_(setup, directory),
+        memory_(setup, directory, memory, client_) {}
 
   // Takes the steps that are possible now. Returns the reason to call it again, or nothing when all is done.
   Error Advance();
@@ -22,13 +26,12 @@ class Reshaping {
   Error CheckPlan();
   Error CheckDrained(const std::vector<int>& surplus);
   Error RemoveSurplusNodes();
-  Error EqualiseMemory();
 
   const Setup& setup_;
   ClusterDirectory& directory_;
-  MemoryShares& memory_;
   NodeProcesses& nodes_;
   NodeClient client_;
+  MemoryBalancer memory_;
 };
 
 }  // namespace tessera::tools::supervisor

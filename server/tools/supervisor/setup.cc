@@ -9,6 +9,7 @@
 #include "server/all_types.h"
 #include "server/config/environment.h"
 #include "server/config/option.h"
+#include "server/config/special_options.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
 #include "server/process/sibling_program.h"
@@ -22,7 +23,7 @@ constexpr uint64_t kNodeBytesMin = 32 << 20;
 
 Error ReadServerOptions(Setup& setup) {
   config::Options options(AllOptionsWithTypes());
-  options.mutable_config().memory_limit = UsableMemory(ReadContainerMemory(), SystemMemory());
+  config::SetMemoryLimit(options.mutable_config(), UsableMemory(ReadContainerMemory(), SystemMemory()));
   std::vector<std::string>& arguments = setup.server_arguments;
   config::CommandLine line =
       config::ParseCommandLine(std::vector<std::string_view>(arguments.begin(), arguments.end()));

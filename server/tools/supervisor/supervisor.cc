@@ -72,9 +72,10 @@ class Supervisor {
     log::SetLevel(log::Level::kNotice);
     log::SetFormat(setup_.config.log_format, setup_.config.log_timestamp_format);
     log::Notice("Starting {} from {}", status::Counted(nodes_.size(), "node"), setup_.directory);
-    if (setup_.memory_bytes == 0) return;
-    log::Notice("maxmemory is {} for the cluster, and {} for each node", status::BytesText(setup_.memory_bytes),
-                status::BytesText(memory_.EqualShare()));
+    const uint64_t maxmemory = memory_.Maxmemory();
+    if (maxmemory == 0) return;
+    log::Notice("maxmemory is {} for the cluster, and {} for each node", status::BytesText(maxmemory),
+                status::BytesText(memory_.Equal().maxmemory.Of(maxmemory)));
   }
 
   Error Watch() {
@@ -95,7 +96,7 @@ class Supervisor {
       log::Warning("{} has exited with status {}. Restarting it in {} s", node.name(), *code, delay_s);
     }
     if (!node.IsDueToStart()) return {};
-    return node.Start(NodeCommand(setup_, directory_, number, memory_.ShareOf(number), memory_.DiskShareOf(number)));
+    return node.Start(NodeCommand(setup_, directory_, number, memory_.Of(number)));
   }
 
   void Reshape() {

@@ -73,7 +73,7 @@ def test_it_acts_as_one_server_and_keeps_its_data(options):
     container.start(["--read-only"], ["cluster", "--maxmemory", "200mb", "--shards", 2])
     client = ClusterClient([container.node_port], patience_s=120)
     equal({client("SET", key, key) for key in KEYS}, {b"OK"})
-    equal(container("redis-cli", "config", "get", "maxmemory").split()[1], str(100 << 20))
+    equal(container("redis-cli", "config", "get", "maxmemory").split()[1], str(200 << 20))
     contains(container("tessera-cluster", "backup", "-p", 6379, "/data/backup"), "Backed up 500 keys")
     contains(container("rclone", "version"), "rclone v")
     container.stop()

@@ -1,5 +1,6 @@
 """`tessera-cluster run`: a whole cluster in the foreground. deployment/cluster_in_a_container.py tests it in the image."""
 
+import itertools
 import json
 import os
 import re
@@ -13,12 +14,15 @@ import pytest
 
 from support.certificates import Authority
 from support.http import get
+from support.memory_group import MemoryGroup
+from support.peak_memory import MB
 from support.ports import free_port, free_ports_in_a_row
 from support.process import Server, at_end, temporary_directory
 from support.proxy_port import KEYS, next_message
 from support.resp import Client
 from support.scenario import contains, equal
 from support.wait import eventually
+from support.writer import Writer
 
 DATA = {f"key:{number}": b"%d" % number for number in range(1000)}
 
@@ -29,13 +33,17 @@ class Supervisor:
         self.port, self.node_port = free_port(), free_ports_in_a_row(4)
         self.directory, self.log_path = Path(temporary_directory()), Path(temporary_directory(), "log")
         self.variables, self.process, self.password, self.tls = variables, None, None, None
+        self.prefix = []
         at_end(self.kill)
 
     def start(self, *arguments):
         command = [self.program, "run", "--port", self.port, "--node-port", self.node_port, "--data", self.directory, *arguments]
         with self.log_path.open("w") as log:
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *map(str, command)], env=os.environ | self.variables, stdout=log, stderr=log
+                [*self.prefix, "setpriv", "--pdeathsig", "KILL", *map(str, command)],
+                env=os.environ | self.variables,
+                stdout=log,
+                stderr=log,
             )
         return self
 
@@ -140,6 +148,65 @@ def test_changes_of_the_shards_survive_a_kill(options):
         clients[0].ok("PUBLISH", "news", "hello")
         equal(next_message(subscriber)[2], b"hello")
         equal(maxmemory_of(cluster, 1), (60 << 20) // shards)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("under_writes", [False, True])
+def test_a_full_cache_grows_and_shrinks_within_its_container(options, under_writes):
+    group, value, numbers = MemoryGroup(200 * MB), os.urandom(20_000), itertools.count()
+    cluster, policy = Supervisor(options), ["--", "--maxmemory-policy", "allkeys-lru"]
+    cluster.prefix = group.prefix()
+    cluster.start("--shards", 2, *policy).wait_for_shape(2)
+    cluster.connect().pipeline((["SET", next(numbers), value] for _ in range(8000)), window=20)
+    full = cluster.connect().ok("DBSIZE")
+    assert full < 8000
+
+    def writes():
+        client = cluster.connect()
+        while True:
+            yield client.pipeline(["SET", next(numbers), value] for _ in range(5 * under_writes)).count(b"OK")
+
+    for shards in (4, 2):
+        cluster.stop()
+        cluster.start("--shards", shards, *policy)
+        with Writer(writes(), interval_s=0.02) as writer:
+            assert sum(maxmemory_of(cluster, node) for node in range(1, 5)) < 200 * MB
+            cluster.wait_for_shape(shards)
+        equal((group.kills(), writer.error), (0, None))
+        assert cluster.connect().ok("DBSIZE") > 0.75 * full, "these values fill 85 % of the container before any new node starts"
+
+
+def test_maxmemory_always_counts_for_the_whole_cluster(options):
+    cluster = Supervisor(options)
+
+    def restart(maxmemory):
+        cluster.stop()
+        cluster.start("--shards", 2, "--maxmemory", maxmemory).wait_for_shape(2)
+
+    def check(megabytes):
+        equal(int(cluster.connect().ok("CONFIG", "GET", "maxmemory")[1]), megabytes * MB)
+        equal([maxmemory_of(cluster, node) for node in (1, 2)], [megabytes * MB // 2] * 2)
+
+    cluster.start("--shards", 2, "--maxmemory", "300mb").wait_for_shape(2)
+    cluster.connect().ok("CONFIG", "SET", "maxmemory", "400mb")
+    check(400)
+    restart("300mb")
+    check(400)
+    restart("150mb")
+    check(150)
+    # 0.3.0 has no such file, and its shared value is the limit of each node.
+    (cluster.directory / "node-1/maxmemory-given").unlink()
+    restart("150mb")
+    check(300)
+
+
+@pytest.mark.extended
+def test_the_nodes_divide_the_container_without_maxmemory(options):
+    group, cluster = MemoryGroup(200 * MB), Supervisor(options)
+    cluster.prefix = group.prefix()
+    cluster.start("--shards", 2, "--maxmemory", 0, "--appendonly", "no", "--save", "").wait_for_shape(2)
+    replies = cluster.connect().pipeline((["SET", number, b"x" * 20_000] for number in range(12_000)), window=20)
+    equal((replies[6000], replies[-1].code, group.kills()), (b"OK", "OOM", 0))
 
 
 @pytest.mark.extended
