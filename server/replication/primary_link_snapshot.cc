@@ -4,6 +4,7 @@
 
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/execution/buffer_budget.h"
 #include "server/memory/memory_meter.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
@@ -17,6 +18,7 @@ namespace tessera {
 namespace {
 
 constexpr size_t kImageHeaderMax = 4096;
+constexpr uint64_t kSmallSnapshotBytes = 64 << 10;
 
 }  // namespace
 
@@ -32,8 +34,9 @@ bool PrimaryLink::ReadImageHeader() {
   const DisklessLoad diskless = services_.config.repl_diskless_load;
   // The RDB of a compressed or tiered dataset can be several times as large as maxmemory.
   const bool is_tiered = services_.tiering != nullptr;
-  const bool needs_file =
-      (is_tiered || (services_.config.value_compression && services_.config.maxmemory != 0)) && access(".", W_OK) == 0;
+  const bool is_compressed = services_.config.value_compression && services_.config.maxmemory != 0;
+  const bool fits_twice = services_.config.maxmemory <= services_.config.memory_limit / 3;
+  const bool needs_file = (is_tiered || is_compressed || !fits_twice) && access(".", W_OK) == 0;
   const bool wants_file =
       diskless == DisklessLoad::kDisabled || (diskless == DisklessLoad::kOnEmptyDb && services_.keyspace.size() != 0);
   const bool in_memory = !needs_file && !wants_file;
@@ -81,8 +84,7 @@ void PrimaryLink::BeginLoading() {
   loader_ = std::make_unique<RdbLoader>(services_, image_->file(), loop_.now().mono_ms() / 1000);
   if (loads_aside_) loader_->applier().BeginStaging();
   // No client gets LOADING because of a small snapshot, even if other processes have used up the slice.
-  constexpr uint64_t kSmallBytes = 64 << 10;
-  const bool is_small = image_->bytes() <= kSmallBytes;
+  const bool is_small = image_->bytes() <= kSmallSnapshotBytes;
   for (bool more = true; more;) more = LoadSlice() && is_small;
 }
 
@@ -129,6 +131,9 @@ bool PrimaryLink::LoadSlice() {
         "The old and the new dataset do not fit into memory together: clients get LOADING until the load ends");
     SwapDatasets();
   }
+  // The old keys go first, because a full node has no room for both datasets.
+  const bool needs_room = services_.buffers.is_on() && image_->bytes() > kSmallSnapshotBytes;
+  if (needs_room && services_.keyspace.doomed_keys() != 0 && services_.keyspace.FreeStep()) return true;
   if (loader_->Step(loop_.now().unix_ms)) return !loader_->resting();
   if (!loader_->error().empty()) {
     FailLoading();
