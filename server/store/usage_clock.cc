@@ -10,10 +10,14 @@ constexpr int kUsageCountBits = 3;
 constexpr uint32_t kUsageCountMax = (1U << kUsageCountBits) - 1;
 constexpr uint32_t kUsageTimeMask = (1U << (24 - kUsageCountBits)) - 1;
 
-// The part of a history slot above the count. Never 0.
+// A slot of the history has the count, this bit, and a fingerprint.
+constexpr uint32_t kWasFrequentBit = 1U << kUsageCountBits;
+constexpr int kFingerprintShift = kUsageCountBits + 1;
+
+// Never 0.
 uint32_t UsageFingerprint(uint64_t hash) {
   constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
-  constexpr int kBits = 16 - kUsageCountBits;
+  constexpr int kBits = 16 - kFingerprintShift;
   return std::max(1U, static_cast<uint32_t>(hash * kGoldenRatio >> (64 - kBits)));
 }
 
@@ -23,7 +27,7 @@ uint32_t UsageClock::OnInsert(uint64_t hash, uint64_t items) {
   items_ = std::max<uint64_t>(items, kTurnoverTicks);
   Advance(kTurnoverTicks);
   uint16_t* slot = HistorySlot(hash);
-  if (slot == nullptr || uint32_t{*slot} >> kUsageCountBits != UsageFingerprint(hash)) return BitsWithCount(0);
+  if (slot == nullptr || uint32_t{*slot} >> kFingerprintShift != UsageFingerprint(hash)) return BitsWithCount(0);
   const uint32_t remembered = std::exchange(*slot, uint16_t{0});
   ++OutcomesOf(remembered).returned;
   return BitsWithCount(CountOf(remembered) + 1);
@@ -52,8 +56,14 @@ void UsageClock::OnEvict(uint64_t hash, uint32_t bits) {
   }
   uint16_t* slot = HistorySlot(hash);
   if (slot == nullptr) return;
-  *slot = static_cast<uint16_t>(UsageFingerprint(hash) << kUsageCountBits | CountOf(bits));
-  ++OutcomesOf(bits).evicted;
+  // In a feed, every item has a high count before it fades. So "frequent" is relative to the other evicted items.
+  constexpr uint32_t kFrequentCountMin = 2;
+  const uint32_t count = CountOf(bits);
+  mean_evicted_count_ += (count - mean_evicted_count_) / kTurnoverTicks;
+  const bool is_frequent = count >= kFrequentCountMin && count > mean_evicted_count_;
+  *slot =
+      static_cast<uint16_t>(UsageFingerprint(hash) << kFingerprintShift | (is_frequent ? kWasFrequentBit : 0) | count);
+  ++OutcomesOf(*slot).evicted;
   evicted_since_tick_ = true;
 }
 
@@ -86,13 +96,18 @@ void UsageClock::Advance(uint64_t steps) {
 
 void UsageClock::AdaptGrace() {
   constexpr double kChangePerTick = 2.0 / kTurnoverTicks;
-  constexpr double kGraceMin = kTurnoverTicks / 8.0;
+  constexpr double kGraceMin = kTurnoverTicks / 64.0;
   constexpr double kGraceMax = kTurnoverTicks * 32.0;
-  constexpr double kFrequentWeight = 1.25;  // a frequently used item that returns tends to bring more hits
   // The added terms make the two rates equal while there is no evidence.
   const double rare_rate = (rare_.returned + 1) / (rare_.evicted + 1);
-  const double frequent_rate = kFrequentWeight * (frequent_.returned + 1) / (frequent_.evicted + 1 / rare_rate);
-  const double change = grace_ticks_ * kChangePerTick * (frequent_rate - rare_rate) / (frequent_rate + rare_rate);
+  // A frequently used item that returns tends to bring more hits. But if most of the rare ones return, they are new
+  // items that were evicted before they could collect their uses, and the period must adapt quickly. The factors
+  // were chosen with bench/eviction.
+  const double lost_newcomers = rare_.returned / (std::max(rare_.evicted, rare_.returned) + 1);
+  const double weight = 1.3 - 0.75 * lost_newcomers;
+  const double frequent_rate = weight * (frequent_.returned + 1) / (frequent_.evicted + 1 / rare_rate);
+  const double pace = kChangePerTick * (1 + 4 * lost_newcomers * lost_newcomers);
+  const double change = grace_ticks_ * pace * (frequent_rate - rare_rate) / (frequent_rate + rare_rate);
   // Coldness would fall if the period grew faster than the ages.
   grace_ticks_ = std::clamp(grace_ticks_ + std::min(change, 1.0), kGraceMin, kGraceMax);
   for (Outcomes* outcomes : {&rare_, &frequent_}) {
@@ -107,9 +122,8 @@ uint16_t* UsageClock::HistorySlot(uint64_t hash) {
   return index < history_.size() ? &history_[index] : nullptr;
 }
 
-UsageClock::Outcomes& UsageClock::OutcomesOf(uint32_t bits) {
-  constexpr uint32_t kFrequentCount = 2;
-  return CountOf(bits) < kFrequentCount ? rare_ : frequent_;
+UsageClock::Outcomes& UsageClock::OutcomesOf(uint32_t slot) {
+  return (slot & kWasFrequentBit) != 0 ? frequent_ : rare_;
 }
 
 }  // namespace tessera::store

@@ -49,7 +49,7 @@ class UsageClock {
   void AdaptGrace();
   // Null if the history does not cover this hash.
   uint16_t* HistorySlot(uint64_t hash);
-  Outcomes& OutcomesOf(uint32_t bits);
+  Outcomes& OutcomesOf(uint32_t slot);
 
   uint32_t now_ = 0;
   uint64_t steps_ = 0;               // since the last tick; a tick takes `items_` steps
@@ -59,6 +59,7 @@ class UsageClock {
   uint64_t history_span_ = 0;      // the size without the limit: a large cache remembers only a sample of the hashes
 
   double grace_ticks_ = 4 * kTurnoverTicks;
+  double mean_evicted_count_ = 0;
   Outcomes rare_;
   Outcomes frequent_;
   bool evicted_since_tick_ = false;

@@ -1,5 +1,8 @@
 """Only data causes eviction: connections, their state and the links to other nodes do not."""
 
+import functools
+import random
+
 import pytest
 
 from support.certificates import Authority
@@ -123,3 +126,15 @@ def test_a_scan_does_not_evict_the_keys_in_regular_use(options, policy):
     use(range(5000, 9000))  # about twice as much as the memory holds
     assert client("EXISTS", *hot) > 0.9 * len(hot) and evicted_keys(client) > 6000
     assert client("EXISTS", "permanent") == (policy == "volatile-adaptive")
+
+
+def test_the_adaptive_policy_follows_a_feed(options):
+    """New keys are popular, and then fade."""
+    client, chance = Server(options.server, maxmemory_policy="allkeys-adaptive").start().client(), random.Random(1)
+    trace = [request // 20 - int(chance.expovariate(1 / 250)) for request in range(150_000)]
+    leave_free(client, 900_000)
+    misses = client.pipeline((("SETBIT", key, 7999, 1) for key in trace), window=100).count(0)
+    exact_lru = functools.lru_cache(client("DBSIZE"))(lambda key: None)
+    for key in trace:
+        exact_lru(key)
+    assert misses < 1.08 * exact_lru.cache_info().misses
