@@ -4,7 +4,6 @@ The seed decides the setup, the events and the commands. It cannot decide their 
 """
 
 import argparse
-import contextlib
 import os
 import random
 import shlex
@@ -13,14 +12,13 @@ import sys
 import tempfile
 import traceback
 
+from chaos import full
 from chaos.events import EVENTS
 from chaos.invariants import Violation
-from chaos.node import wait_for
 from chaos.setup import PEER_VARIABLES, SHAPES, Setup
 from chaos.world import World
 from support import namespaces, process
 from support.scenario import DEFAULT_SERVER, Skip, program_from, resolve
-from support.wait import TimedOut
 
 SKIPPED = 77  # the exit code of a run that cannot take place
 _INSIDE = "TESSERA_TEST_INSIDE_NAMESPACE"
@@ -34,8 +32,10 @@ def parse_options():
     parser.add_argument("--set", nargs="+", default=[], metavar="FIELD=NUMBER",
                         help="fix a part of the setup: shards, replicas, spares, zones, megabits or min_sync_replicas; `none` is allowed too")  # fmt: skip
     parser.add_argument("--peer", choices=PEER_VARIABLES, help="some nodes are Redis 8 ($TESSERA_REDIS_8) or Valkey 9 ($TESSERA_VALKEY)")
+    parser.add_argument("--full", choices=full.ROLES, help="a cluster with full memory and hard limits; it has events of its own")
+    parser.add_argument("--maxmemory-mb", type=int, default=16, help="of each node, with --full")
     parser.add_argument(
-        "--events", nargs="+", choices=EVENTS, default=list(EVENTS), metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}"
+        "--events", nargs="+", metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}; with --full, {', '.join(full.FULL_EVENTS)}"
     )
     parser.add_argument("--rounds", type=int, help="number of events; default: each once. None comes again before all have come")
     parser.add_argument(
@@ -43,6 +43,11 @@ def parse_options():
     )
     parser.add_argument("--logs", help="folder that keeps the logs and files of a failed run (default: a new one)")
     options = parser.parse_args()
+    if options.full and (options.shape or options.peer):
+        parser.error("--full takes neither --shape nor --peer")
+    options.known_events = full.FULL_EVENTS if options.full else EVENTS
+    if unknown := set(options.events or ()) - set(options.known_events):
+        parser.error(f"unknown events: {', '.join(unknown)}")
     if options.shape in ("group", "all-voters", "declared") and options.peer:
         parser.error(f"--shape {options.shape} has only Tessera nodes")
     return options
@@ -56,21 +61,15 @@ def schedule(seed, names, rounds):
     return chosen[:rounds]
 
 
-def play(world, names):
+def play(world, events, names):
     world.start()
     for number, name in enumerate(names, 1):
-        world.play(number, name, EVENTS[name])
-    with contextlib.suppress(TimedOut):
-        wait_for(lambda: not world.workload.generators_without_success(), "")
-    assert not (missing := world.workload.generators_without_success()), f"these generators never succeeded: {missing}"
-    world.finish()
-    succeeded, invariants = world.workload.succeeded(), world.invariants
-    print(f"ok: {len(names)} events; {succeeded.total()} requests of {len(succeeded) - 1} generators succeeded; "
-          f"{invariants.judged_writes} recorded writes, of which {invariants.excused_writes} were lost with an excuse")  # fmt: skip
+        world.play(number, name, events[name])
+    print(f"ok: {len(names)} events; {world.finish()}")
 
 
 def report(world, options, error, logs):
-    world.workload.running.clear()
+    world.stop_writes()
     kept = options.logs or tempfile.mkdtemp(prefix=f"tessera-chaos-{options.seed}-")
     state = world.deployment.describe()
     shutil.copytree(logs, kept, dirs_exist_ok=True)
@@ -84,7 +83,8 @@ def report(world, options, error, logs):
     repeat += ["--peer", options.peer] if options.peer else []
     repeat += ["--loose-streams"] if options.loose_streams else []
     repeat += ["--rounds", options.rounds] if options.rounds else []
-    repeat += ["--events", *options.events] if options.events != list(EVENTS) else []
+    repeat += ["--events", *options.events] if options.events else []
+    repeat += ["--full", options.full, "--maxmemory-mb", options.maxmemory_mb] if options.full else []
     finding = str(error) if isinstance(error, Violation) else "".join(traceback.format_exception(error))
     text = "\n".join(["--- nodes ---", state, "--- events ---", *world.record, f"--- FAILED with seed {options.seed}: {world.setup} ---", finding,
                       f"logs and files: {kept}", f"repeat: {shlex.join(map(str, repeat))}"])  # fmt: skip
@@ -107,19 +107,22 @@ def enter_namespace():
 def run(options):
     if options.peer:
         program_from(PEER_VARIABLES[options.peer])
-    if no_isolation := enter_namespace():
+    if no_isolation := "the events of --full need none" if options.full else enter_namespace():
         print(f"without partitions and full disks: {no_isolation}")
     options.server = resolve(options.server)
     fixed = {name: None if value == "none" else int(value) for name, value in (word.split("=") for word in options.set)}
-    setup = Setup.draw(options.seed, options.server, options.shape, options.peer, options.loose_streams, fixed)
-    names = [name for name in options.events if EVENTS[name].fits(setup, not no_isolation)]
+    shape, events = "cluster" if options.full else options.shape, options.known_events
+    setup = Setup.draw(options.seed, options.server, shape, options.peer, options.loose_streams, fixed)
+    if options.full:
+        full.adapt(setup, options.full, options.maxmemory_mb << 20)
+    names = [name for name in options.events or events if events[name].fits(setup, not no_isolation)]
     if not names:
         raise Skip("none of these events can happen in this setup")
     print(f"seed {options.seed}: {setup}", flush=True)
     logs = process.temporary_directory()
-    world = World(options.seed, setup, logs, not no_isolation)
+    world = full.FullWorld(options.seed, setup, logs, options.full) if options.full else World(options.seed, setup, logs, not no_isolation)
     try:
-        play(world, schedule(options.seed, names, options.rounds or len(names)))
+        play(world, events, schedule(options.seed, names, options.rounds or len(names)))
     except Exception as error:
         report(world, options, error, logs)
         sys.exit(1)

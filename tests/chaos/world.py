@@ -1,5 +1,6 @@
 """One run: its nodes, clients and invariants, and the record of what happened. Events get this object."""
 
+import contextlib
 import datetime
 import random
 
@@ -7,6 +8,7 @@ from support.bank import Bank
 from support.namespaces import Network
 from support.process import Server
 from support.slots import key_slot
+from support.wait import TimedOut
 
 from .declared import Declared
 from .deployment import Cluster, Group, Standalone
@@ -60,14 +62,29 @@ class World:
         self.check()
 
     def finish(self):
+        """Returns a summary."""
+        with contextlib.suppress(TimedOut):
+            wait_for(lambda: not self.workload.generators_without_success(), "")
+        assert not (missing := self.workload.generators_without_success()), f"these generators never succeeded: {missing}"
         self._touched = list(self.deployment.nodes)
         self.check()
         self.workload.pause()
+        succeeded, invariants = self.workload.succeeded(), self.invariants
+        return (
+            f"{succeeded.total()} requests of {len(succeeded) - 1} generators succeeded; "
+            f"{invariants.judged_writes} recorded writes, of which {invariants.excused_writes} were lost with an excuse"
+        )
+
+    def now(self):
+        return self.workload.now()
+
+    def stop_writes(self):
+        self.workload.running.clear()
 
     def note(self, text, *nodes, indent="  "):
         """Records a step, and prints it. `text` has a {} for each node; the files of their shards are checked afterwards."""
         self._touched += nodes
-        self.record.append(f"{datetime.datetime.now():%H:%M:%S.%f}"[:-3] + f" {self.workload.now():8.3f}  {indent}{text.format(*nodes)}")
+        self.record.append(f"{datetime.datetime.now():%H:%M:%S.%f}"[:-3] + f" {self.now():8.3f}  {indent}{text.format(*nodes)}")
         print(self.record[-1], flush=True)
 
     def check(self):
