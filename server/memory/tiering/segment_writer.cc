@@ -20,6 +20,8 @@ constexpr uint32_t kSpareSlots = 8;
 constexpr size_t kMovedBytesPerStep = 32 << 10;
 constexpr int64_t kRetryWriteMs = 200, kProbeMs = 1000, kRetryDamagedMs = 10'000;
 
+bool IsLackOfSpace(int error) { return error == ENOSPC || error == EDQUOT || error == EFBIG; }
+
 }  // namespace
 
 void SegmentWriter::SetMaxSize(uint64_t bytes) {
@@ -75,12 +77,33 @@ void SegmentWriter::RemoveFile() {
 
 uint32_t SegmentWriter::TakeNewSlot() { return holes_.empty() ? slots_++ : holes_.extract(holes_.begin()).value(); }
 
+uint32_t SegmentWriter::NeededSlots() const {
+  const uint64_t segments = log_.live_bytes() / kSegmentBytes;
+  if (segments == 0) return 0;
+  return std::min(allowed_slots(), static_cast<uint32_t>((segments + kSealedMax) * 100 / kFillPercentMax));
+}
+
+// Other errors are left to the write. Not every file system can reserve space.
+void SegmentWriter::ReserveSlot() {
+  const uint32_t slot = TakeNewSlot();
+  const auto reserve = [this, slot] {
+    write_error_ = file_.ReserveSlot(slot);
+    if (IsLackOfSpace(write_error_)) file_.PunchHole(slot);
+  };
+  writing_.Start(reserve, [this, slot] {
+    if (IsLackOfSpace(write_error_)) return OnWriteFailed(slot);
+    free_slots_.insert(slot);
+  });
+}
+
 void SegmentWriter::StartNextWrite() {
+  if (allocated_slots() < NeededSlots()) return ReserveSlot();
   const bool has_segment = !log_.sealed().empty() && now_ms_ >= next_write_ms_;
   if (has_segment && !free_slots_.empty()) return WriteSegment(free_slots_.extract(free_slots_.begin()).value());
   if (has_segment && allocated_slots() < allowed_slots()) return WriteSegment(TakeNewSlot());
   const bool keeps_spares = allocated_slots() <= allowed_slots() && used_slots() != 0;
-  if (free_slots_.size() > (keeps_spares ? kSpareSlots : 0)) return ReturnSpace();
+  const uint32_t kept_slots = std::max(used_slots(), NeededSlots()) + (keeps_spares ? kSpareSlots : 0);
+  if (allocated_slots() > kept_slots) return ReturnSpace();
   if (slots_of_full_disk_ && now_ms_ >= next_probe_ms_ && allocated_slots() < slots_max_) ProbeFullDisk();
 }
 
@@ -105,7 +128,7 @@ void SegmentWriter::OnWriteFailed(uint32_t slot) {
   next_write_ms_ = now_ms_ + kRetryWriteMs;
   if (!fails_ && !slots_of_full_disk_)
     log::Warning("Cannot write to {}: {}. The values stay in memory", file_.path(), std::strerror(write_error_));
-  fails_ = write_error_ != ENOSPC && write_error_ != EDQUOT && write_error_ != EFBIG;
+  fails_ = !IsLackOfSpace(write_error_);
   if (!fails_) slots_of_full_disk_ = allocated_slots();
 }
 

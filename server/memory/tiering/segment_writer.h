@@ -2,7 +2,10 @@
 //
 // Cleaning reads the emptiest segment, and appends its live records again. It needs no free space in the file, because
 // the slot is free as soon as these records are in memory. A segment stays in memory until a write of it succeeds, so a
-// full or failing disk loses nothing. Loop thread.
+// full or failing disk loses nothing.
+//
+// The file reserves the slots that cleaning needs as it grows. So its records are still within the capacity when other
+// files fill the volume. Loop thread.
 #pragma once
 
 #include <cstdint>
@@ -52,7 +55,9 @@ class SegmentWriter {
   uint32_t allocated_slots() const { return slots_ - static_cast<uint32_t>(holes_.size()); }
   uint32_t used_slots() const { return allocated_slots() - static_cast<uint32_t>(free_slots_.size()); }
   uint32_t allowed_slots() const { return std::min(slots_max_, slots_of_full_disk_.value_or(UINT32_MAX)); }
+  uint32_t NeededSlots() const;
   uint32_t TakeNewSlot();
+  void ReserveSlot();
   void StartNextWrite();
   void WriteSegment(uint32_t slot);
   void OnWriteFailed(uint32_t slot);

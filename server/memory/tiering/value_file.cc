@@ -125,6 +125,10 @@ int ValueFile::ReadSlot(uint32_t slot, char* buffer, size_t bytes) const {
   return ReadAt(fd_, OffsetOf(slot), {buffer, WholeBlocks(bytes)});
 }
 
+int ValueFile::ReserveSlot(uint32_t slot) const {
+  return fallocate(fd_, 0, static_cast<off_t>(OffsetOf(slot)), kSegmentBytes) == 0 ? 0 : errno;
+}
+
 void ValueFile::PunchHole(uint32_t slot) const {
   fallocate(fd_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(OffsetOf(slot)), kSegmentBytes);
 }

@@ -44,6 +44,7 @@ class ValueFile {
   // These return 0 or an errno. They round `bytes` up to whole blocks.
   int WriteSlot(uint32_t slot, const char* buffer, size_t bytes) const;
   int ReadSlot(uint32_t slot, char* buffer, size_t bytes) const;
+  int ReserveSlot(uint32_t slot) const;
   // These return space to the file system.
   void PunchHole(uint32_t slot) const;
   void Truncate(uint32_t slots) const;
