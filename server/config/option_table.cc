@@ -366,7 +366,7 @@ constexpr Option kOptions[] = {
                    "memory."),
     Memory<&Config::tiering_max_size>("tiering-max-size", "0", 0, kLongMax)
         .Described("Disk space for tiering-dir, at least 16 MiB. Values fill up to three quarters of it. 0 means half "
-                   "of the space that is free at the start."),
+                   "of the space that is free at the start, or taken by this node's RDB file and AOF."),
     Bool<&Config::tiering_stress>("tiering-stress", "no", kHidden | kImmutable)
         .Described("For tests: with tiering-dir, move every value to the disk after every command."),
     Int<&Config::tracking_table_max_keys>("tracking-table-max-keys", "1000000", 0, kLongMax)
@@ -709,9 +709,10 @@ constexpr Option kOptions[] = {
         .Described("Kind of address in redirections and in CLUSTER SLOTS."),
     Enum<&Config::cluster_voters>("cluster-voters", "auto", kVoterChoices)
         .With(kUniform)
-        .Described("Nodes that vote in elections. 'auto' is the primaries, or with a declared shape nodes that are spread "
-                   "over the zones and hosts. 'all' takes effect once every node has it, and needs at least three "
-                   "nodes, all of them Tessera."),
+        .Described(
+            "Nodes that vote in elections. 'auto' is the primaries, or with a declared shape nodes that are spread "
+            "over the zones and hosts. 'all' takes effect once every node has it, and needs at least three "
+            "nodes, all of them Tessera."),
 
     Heading("One address for the whole cluster",
             Int<&Config::proxy_port>("proxy-port", "0", 0, 65535)

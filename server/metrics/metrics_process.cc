@@ -1,6 +1,7 @@
 // Figures of the process: server, clients, memory, processor.
 #include "server/execution/buffer_budget.h"
 #include "server/memory/compression.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/metrics/metrics_rows.h"
 
 #include <fmt/format.h>
@@ -44,6 +45,8 @@ Value ConfigWarnings(Source s) {
   const auto add = [&text](const std::string& warning) { text += (text.empty() ? "" : "; ") + warning; };
   for (const config::OptionWarning& warning : config::OptionWarnings(s.services.config))
     if (warning.is_serious) add(warning.text);
+  if (const Tiering* tiering = s.services.tiering; tiering != nullptr && !tiering->warning().empty())
+    add(std::string(tiering->warning()));
   // CONFIG SET may have corrected it since.
   for (const std::string& name : s.services.options.invalid())
     if (const config::Option& option = *s.services.options.Find(name);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <utility>
 #include <vector>
@@ -13,6 +14,7 @@
 #include "server/memory/tiering/record_reader.h"
 #include "server/memory/tiering/residents.h"
 #include "server/memory/tiering/segment_writer.h"
+#include "server/memory/tiering/volume.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/store/compressed_values.h"
@@ -30,6 +32,8 @@ constexpr uint64_t kFileBytesMin = 16 << 20;
 constexpr int kTieringTickMs = 100;
 constexpr SliceBudget kSpillBudget = {.min_us = 30, .max_us = kSliceUs, .own_share = 1, .others_share = 1};
 constexpr size_t kReturnsPerCommandMax = 1024;
+constexpr int64_t kRecentWriteMs = 200;
+constexpr std::string_view kInMemoryWarning = "tiering-dir is on a file system in memory, so it saves no memory";
 
 size_t ShardsFor(const config::Config& config) {
   constexpr size_t kMemoryPerShard = 512 << 10, kWithoutMaxmemory = 1024;
@@ -52,6 +56,7 @@ class FileTiering final : public Tiering, private store::ChangeObserver, private
   size_t transient_bytes() const override { return reader_.figures().buffer_bytes + pinned_bytes_; }
   uint64_t progress() const override { return reader_.figures().ended_reads + writer_.written_bytes(); }
   Figures figures() const override;
+  std::string_view warning() const override { return is_in_memory_ ? kInMemoryWarning : ""; }
   void AfterFork() override;
   void RemoveFile() override { writer_.RemoveFile(); }
 
@@ -96,7 +101,9 @@ class FileTiering final : public Tiering, private store::ChangeObserver, private
   store::Keyspace& keyspace_;
   const Server server_;
   const std::unique_ptr<ValueFile> file_;
-  const uint64_t default_max_size_ = file_->FreeBytes() / 2;  // the RDB and the AOF may share the disk
+  const uint64_t default_max_size_ =
+      DefaultFileBytes(config_.tiering_dir, std::array{config_.dbfilename, config_.appenddirname});
+  const bool is_in_memory_ = IsVolumeInMemory(config_.tiering_dir);
   RecordLog log_{RandomSeed()};
   RecordReader reader_;
   SegmentWriter writer_;
@@ -144,6 +151,7 @@ FileTiering::FileTiering(EventLoop& loop, const config::Config& config, store::K
     full_for_ms_ = IsFull() ? full_for_ms_ + kTieringTickMs : 0;
   });
   log::Notice("Cold values go to {}, which may grow to {} MB", file_->path(), MaxSize() >> 20);
+  if (is_in_memory_) log::Warning("{}", warning());
   if (!file_->is_direct())
     log::Warning("The file system of tiering-dir has no O_DIRECT, so the file uses the page cache");
 }

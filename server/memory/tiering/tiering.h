@@ -67,6 +67,9 @@ class Tiering {
   };
   virtual Figures figures() const = 0;
 
+  // A mistake in the choice of tiering-dir, or nothing.
+  virtual std::string_view warning() const = 0;
+
   // In a forked process that has closed its files. It can then read values, and writes nothing.
   virtual void AfterFork() = 0;
   virtual void RemoveFile() = 0;

@@ -6,7 +6,6 @@
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -107,11 +106,6 @@ void ValueFile::TryDirectIo(char* buffer) {
 void ValueFile::Remove() const { unlink(path_.c_str()); }
 
 void ValueFile::ReopenForReading() { fd_ = open(path_.c_str(), O_RDONLY | O_CLOEXEC | (is_direct_ ? O_DIRECT : 0)); }
-
-uint64_t ValueFile::FreeBytes() const {
-  struct statvfs disk = {};
-  return fstatvfs(fd_, &disk) == 0 ? disk.f_bavail * disk.f_frsize : 0;
-}
 
 uint64_t ValueFile::OffsetOf(uint32_t slot) { return kBlockBytes + uint64_t{slot} * kSegmentBytes; }
 

@@ -38,7 +38,6 @@ class ValueFile {
   int fd() const { return fd_; }
   bool is_direct() const { return is_direct_; }
   size_t alignment() const { return alignment_; }  // of the offsets, sizes and addresses of reads
-  uint64_t FreeBytes() const;
   static uint64_t OffsetOf(uint32_t slot);
 
   // These return 0 or an errno. They round `bytes` up to whole blocks.
