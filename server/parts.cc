@@ -144,6 +144,7 @@ Error Parts::StartTiering() {
   Tiering::Server server = {.used_memory = [this] { return eviction.Used(); },
                             .memory_limit = [this] { return eviction.limit(); },
                             .is_loading = [this] { return is_loading(); },
+                            .is_replica = [this] { return is_replica() || starts_as_replica(); },
                             .cannot_pause =
                                 [this] {
                                   const bool reloads = keyspace.expiry_mode() == store::ExpiryMode::kIgnore;

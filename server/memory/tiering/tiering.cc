@@ -11,6 +11,7 @@
 #include "server/base/random.h"
 #include "server/base/slice.h"
 #include "server/config/config.h"
+#include "server/memory/tiering/capacity.h"
 #include "server/memory/tiering/record_reader.h"
 #include "server/memory/tiering/residents.h"
 #include "server/memory/tiering/segment_writer.h"
@@ -69,6 +70,8 @@ class FileTiering final : public Tiering, private store::ChangeObserver, private
   // Spilling keeps this much free below the limit, and a command may exceed the limit by as much.
   uint64_t Margin() const { return std::min<uint64_t>(Limit() / 32, 8 << 20); }
   size_t ExcessOver(uint64_t bytes) const;
+  uint64_t HotBytes() const;
+  uint64_t KeptBytes(bool is_over_limit) const;
   uint64_t bytes_of_keys() const { return reader_.figures().bytes_of_keys; }
   bool IsFull() const;
   Space FreeSpace(Need need) const;
@@ -79,7 +82,8 @@ class FileTiering final : public Tiering, private store::ChangeObserver, private
   bool Step();
   bool Sweep();
   bool SpillInBackground();
-  Stop SpillSome(size_t goal, Need need, const Slice& slice);
+  Stop SpillSome(size_t goal, Need need, const Slice& slice, uint64_t kept_bytes = 0);
+  void WaitForWriter();
   void SpillInCommand();
   bool Spill(const Residents::Victim& victim, EntryRef entry, bool may_write);
   void Return(int db, const store::KeyRef& key, EntryRef entry);
@@ -116,6 +120,7 @@ class FileTiering final : public Tiering, private store::ChangeObserver, private
   size_t unswept_shards_ = 0, next_swept_shard_ = 0;
   int64_t step_ended_us_ = 0;
   int64_t full_for_ms_ = 0;
+  int64_t since_write_ms_ = kRecentWriteMs;
   std::map<Residents::Key, size_t> pinned_;  // with the size of each value
   size_t pinned_bytes_ = 0;
   uint64_t stored_bytes_ = 0, stored_when_sealed_ = 0, progress_seen_ = 0;
@@ -148,6 +153,7 @@ FileTiering::FileTiering(EventLoop& loop, const config::Config& config, store::K
     writer_.Tick(kTieringTickMs);
     reader_.Tick(kTieringTickMs);
     UnpinUnlocked();
+    since_write_ms_ += kTieringTickMs;
     full_for_ms_ = IsFull() ? full_for_ms_ + kTieringTickMs : 0;
   });
   log::Notice("Cold values go to {}, which may grow to {} MB", file_->path(), MaxSize() >> 20);
@@ -184,6 +190,21 @@ uint64_t FileTiering::Limit() const {
 size_t FileTiering::ExcessOver(uint64_t bytes) const {
   const size_t used = server_.used_memory();
   return used - std::min<uint64_t>(used, bytes);
+}
+
+// A node that cannot evict gives all memory to its keys, because slow replies are better than refused writes.
+uint64_t FileTiering::HotBytes() const {
+  if (config_.maxmemory_policy == config::MaxmemoryPolicy::kNoEviction || config_.tiering_stress) return 0;
+  bool can_evict = !config::EvictsOnlyVolatile(config_.maxmemory_policy);
+  for (int db = 0; !can_evict && db < keyspace_.database_count(); ++db)
+    can_evict = keyspace_.db(db).volatile_count() != 0;
+  return can_evict && config_.maxmemory != 0 ? Capacity::HotBytesOf(Limit()) : 0;
+}
+
+// The values that spilling leaves in memory. Above the limit that causes evictions, which reads alone must not do.
+uint64_t FileTiering::KeptBytes(bool is_over_limit) const {
+  const bool evicts = !server_.is_loading() && !server_.is_replica() && !config_.import_mode;
+  return !is_over_limit || (evicts && since_write_ms_ < kRecentWriteMs) ? HotBytes() : 0;
 }
 
 bool FileTiering::IsFull() const {
@@ -244,12 +265,13 @@ bool FileTiering::Spill(const Residents::Victim& victim, EntryRef entry, bool ma
   return true;
 }
 
-FileTiering::Stop FileTiering::SpillSome(size_t goal, Need need, const Slice& slice) {
+FileTiering::Stop FileTiering::SpillSome(size_t goal, Need need, const Slice& slice, uint64_t kept_bytes) {
   constexpr int kValuesPerClockReading = 4;
   const auto data = [this] { return keyspace_.entry_bytes() + keyspace_.heap_bytes(); };
   const size_t before = data();
   for (int values = 1;; ++values) {
-    const std::optional<Residents::Victim> victim = is_forked_ ? std::nullopt : residents_.NextVictim();
+    if (is_forked_ || residents_.bytes() < kept_bytes) return Stop::kNoValues;
+    const std::optional<Residents::Victim> victim = residents_.NextVictim();
     if (!victim) return Stop::kNoValues;
     const EntryRef entry = EntryOf(victim->key);
     const Space space = FreeSpace(need);
@@ -267,7 +289,7 @@ FileTiering::Stop FileTiering::SpillSome(size_t goal, Need need, const Slice& sl
 
 bool FileTiering::Relieve(size_t excess) {
   const size_t goal = excess - std::min(excess, excess_left_), before = server_.used_memory();
-  const Stop stop = SpillSome(goal, Need::kUrgent, Slice());
+  const Stop stop = SpillSome(goal, Need::kUrgent, Slice(), KeptBytes(/*is_over_limit=*/true));
   excess_left_ = excess - std::min(excess, before - std::min(before, server_.used_memory()));
   return stop != Stop::kNoValues && stop != Stop::kDiskIsFull;
 }
@@ -294,7 +316,8 @@ bool FileTiering::SpillInBackground() {
   if (excess == 0) return false;
   const int64_t begin_us = MonotonicUs();
   const Slice slice(begin_us, kSpillBudget.LengthUs(last_end_us == 0 ? 0 : begin_us - last_end_us));
-  if (SpillSome(excess, Need::kBackground, slice) != Stop::kEnough || !slice.IsOver()) return false;
+  const uint64_t kept_bytes = KeptBytes(excess > Margin());
+  if (SpillSome(excess, Need::kBackground, slice, kept_bytes) != Stop::kEnough || !slice.IsOver()) return false;
   step_ended_us_ = MonotonicUs();
   return true;
 }
@@ -367,6 +390,7 @@ void FileTiering::OnChange(int db, uint16_t slot, std::string_view key, store::C
   has_grown_ = true;
   const store::KeyRef prepared = keyspace_.Prepare(key, slot);
   const EntryRef entry = keyspace_.db(db).Peek(prepared);
+  if (entry && kind != store::ChangeKind::kForm) since_write_ms_ = 0;
   if (const auto pinned = pinned_.extract({db, slot, prepared.hash()})) pinned_bytes_ -= pinned.mapped();
   if (!IsCandidate(entry)) return residents_.Remove({db, slot, prepared.hash()});
   residents_.Put({db, slot, prepared.hash()}, CompressedValues::OriginalBytesOf(entry), {});
@@ -437,7 +461,9 @@ Tiering::Figures FileTiering::figures() const {
           .fetched_values = values_.on_disk().expansions,
           .stored_bytes = stored_bytes_,
           .written_bytes = writer_.written_bytes(),
-          .errors = reads.errors + writer_.errors()};
+          .errors = reads.errors + writer_.errors(),
+          .hot_bytes = HotBytes(),
+          .writes_fail = writer_.fails() || writer_.wait_ms() >= kHangsAfterMs};
 }
 
 }  // namespace

@@ -31,6 +31,7 @@ class Tiering {
     std::function<size_t()> used_memory;     // as maxmemory counts it
     std::function<uint64_t()> memory_limit;  // 0: none
     std::function<bool()> is_loading;
+    std::function<bool()> is_replica;
     std::function<bool()> cannot_pause;  // a load, a script or a transaction is running
     std::function<void()> keep_alive;    // called now and then while the loop waits for the disk
   };
@@ -62,6 +63,8 @@ class Tiering {
     Status status;
     uint64_t values, value_bytes, capacity_bytes, file_bytes, buffer_bytes, damaged_records, resident_bytes;
     uint64_t reads, blocking_reads, read_bytes, fetched_values, stored_bytes, written_bytes, errors;
+    uint64_t hot_bytes;  // see Capacity
+    bool writes_fail;
     bool is_disk_ok() const { return status == Status::kOk || status == Status::kFull; }
     bool can_read_all() const { return is_disk_ok() && damaged_records == 0; }
   };
