@@ -61,7 +61,8 @@ Durability::~Durability() = default;
 // A slice of everything under way; true while more can be done at once.
 bool Durability::Work() {
   bool more = false;
-  if (load_busy_) {
+  // The rest of the dataset would not fit into memory, so the load waits until tiering-dir can be written again.
+  if (load_busy_ && (services_.tiering == nullptr || services_.tiering->writes() != Tiering::Writes::kFail)) {
     load_busy_ = loader_->Step(loop_.now().unix_ms);
     more = load_busy_ && loader_->resting_us() == 0;
   }

@@ -169,6 +169,7 @@ std::string_view ValueWaits::ReadNow(int db, const CommandRow& row, Argv argv, V
 // ---- waiting
 
 ValueWaits::Verdict ValueWaits::Judge(Session& session, const CommandRow& row, Argv argv, Error& refusal) {
+  if (session.link == nullptr) tiering_.AwaitWrites();
   const Tiering::Writes writes = FindNeeds(session, row, argv) ? tiering_.writes() : Tiering::Writes::kRun;
   Verdict verdict = Verdict::kRefuse;
   if (writes == Tiering::Writes::kFail) {

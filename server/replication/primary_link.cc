@@ -150,6 +150,8 @@ void PrimaryLink::Cron() {
   const int64_t now_ms = loop_.now().mono_ms();
   if (state_ == State::kWaiting) {
     if (has_waiting_commands() && !IsPaused()) return;  // the primary's backlog may no longer have them
+    // Another snapshot would only burden the primary.
+    if (cannot_follow() && services_.tiering != nullptr && services_.tiering->figures().writes_fail) return;
     // What the disk holds comes first: it may be a past to continue.
     if (!resting_ && now_ms >= next_try_ms_ && !services_.durability.loading()) Connect();
     return;
@@ -177,7 +179,8 @@ void PrimaryLink::Cron() {
 
 void PrimaryLink::ReplaceDamagedValues(int64_t now_ms) {
   constexpr int64_t kDamagedMs = 3000, kRetryRepairMs = 60'000;
-  damaged_.Tick(now_ms, services_.tiering->figures().damaged_records != 0);
+  const Tiering::Figures disk = services_.tiering->figures();
+  damaged_.Tick(now_ms, disk.damaged_records != 0 && !disk.writes_fail);
   if (damaged_.waited_ms() < kDamagedMs || now_ms < next_repair_ms_) return;
   next_repair_ms_ = now_ms + kRetryRepairMs;
   damaged_.Reset();

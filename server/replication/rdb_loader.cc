@@ -5,6 +5,7 @@
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/execution/services.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -21,6 +22,7 @@ uint64_t SizeOf(persistence::File& file) {
 
 RdbLoader::RdbLoader(Services& services, persistence::File& rdb, int64_t now_s)
     : start_s_(now_s),
+      tiering_(services.tiering),
       pace_(services.config),
       applier_(services.config, services.types.list(), services.keyspace, pace_, PresentKeys::kRefuse),
       rdb_(rdb),
@@ -58,6 +60,11 @@ const persistence::RdbReader* RdbLoader::Read(ValueBuilder& values) {
 }
 
 bool RdbLoader::Step(int64_t now_ms) {
+  // It must not wait for a repair of the disk, because an election waits for a replica that loads.
+  if (tiering_ != nullptr && tiering_->writes() == Tiering::Writes::kFail) {
+    error_ = Tiering::kFailedWriteError;
+    return false;
+  }
   pace_.Begin(offset_);
   while (!pace_.IsOver(offset_)) {
     LoadedRecord* const record = records_.Next();

@@ -13,6 +13,7 @@
 namespace tessera {
 
 struct Services;
+class Tiering;
 
 class RdbLoader {
  public:
@@ -32,6 +33,7 @@ class RdbLoader {
   const persistence::RdbReader* Read(ValueBuilder& values);
 
   const int64_t start_s_;
+  const Tiering* const tiering_;
   LoadPace pace_;
   RdbApplier applier_;
   std::string error_;

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -23,6 +24,7 @@ typedef struct {
   _Atomic int64_t delay_ms[kKinds];
   _Atomic int64_t on_main_thread[kKinds];
   _Atomic int64_t waiting;  // calls that are being delayed now
+  _Atomic int64_t fails;    // reads and writes of the file in tiering-dir return EIO
 } Control;
 
 static Control* control;
@@ -66,6 +68,15 @@ static void DelayWrite(int fd) {
   if (fstat(fd, &file) == 0 && S_ISREG(file.st_mode) && file.st_nlink > 0) Delay(kWrite);
 }
 
+static int Fails(int fd) {
+  if (control == NULL || !control->fails) return 0;
+  char link[64], path[4096] = "";
+  snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+  if (readlink(link, path, sizeof path - 1) < 0 || strstr(path, ".tier") == NULL) return 0;
+  errno = EIO;
+  return 1;
+}
+
 int fsync(int fd) {
   Delay(kSync);
   return (int)syscall(SYS_fsync, fd);
@@ -88,13 +99,13 @@ ssize_t writev(int fd, const struct iovec* parts, int count) {
 
 ssize_t pwrite(int fd, const void* bytes, size_t size, off_t offset) {
   DelayWrite(fd);
-  return syscall(SYS_pwrite64, fd, bytes, size, offset);
+  return Fails(fd) ? -1 : syscall(SYS_pwrite64, fd, bytes, size, offset);
 }
 
 // Only single reads come here. A batch of reads uses the kernel's AIO.
 ssize_t pread(int fd, void* bytes, size_t size, off_t offset) {
   Delay(kRead);
-  return syscall(SYS_pread64, fd, bytes, size, offset);
+  return Fails(fd) ? -1 : syscall(SYS_pread64, fd, bytes, size, offset);
 }
 
 int open(const char* path, int flags, ...) {

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from .process import Server, run, temporary_directory
 
 HUNG = 1e9  # seconds
-_CONTROL = struct.Struct("=4q4qq")
+_CONTROL = struct.Struct("=4q4qqq")
 
 
 class Calls(NamedTuple):
@@ -48,8 +48,15 @@ class SlowDisks:
     def hang(self, server: Server) -> None:
         self.slow_down(server, HUNG, HUNG, HUNG)
 
+    def fail_tiering(self, server: Server, fails: bool = True) -> None:
+        """Writes and single reads of the file in tiering-dir return EIO."""
+        with open(self._path_of(server), "r+b", buffering=0) as file:
+            file.seek(_CONTROL.size - 8)
+            file.write(struct.pack("=q", fails))
+
     def heal(self, server: Server) -> None:
         self.slow_down(server)
+        self.fail_tiering(server, False)
 
     def waiting_calls(self, server: Server) -> int:
         return self._read(server)[8]

@@ -51,6 +51,7 @@ class FileTiering final : public Tiering, private store::ChangeObserver, private
 
   bool Relieve(size_t excess) override;
   Writes writes() const override;
+  void AwaitWrites() override;
   std::string_view Pin(int db, std::string_view key) override;
   void UnpinUnlocked() override;
   uint64_t spillable_bytes() const override;
@@ -296,17 +297,23 @@ bool FileTiering::Relieve(size_t excess) {
 
 // A load, a script or a transaction cannot pause, so it waits for the disk here.
 void FileTiering::SpillInCommand() {
-  constexpr int64_t kWaitMs = 20;
   const size_t excess = ExcessOver(server_.is_loading() ? Limit() - Margin() : Limit() + Margin());
   // After maxmemory was lowered, the background does the bulk of the work.
   const size_t goal = excess - std::min(excess, excess_left_);
   if (goal == 0) return;
-  while (SpillSome(goal, Need::kUrgent, Slice()) == Stop::kDiskIsBehind && server_.cannot_pause()) {
-    if (IsFull() && !keyspace_.FreeStep() && !Sweep()) full_for_ms_ += kWaitMs;
-    reader_.ApplyReleases();
-    writer_.WaitFor(kWaitMs);
-    server_.keep_alive();
-  }
+  while (SpillSome(goal, Need::kUrgent, Slice()) == Stop::kDiskIsBehind && server_.cannot_pause()) WaitForWriter();
+}
+
+void FileTiering::AwaitWrites() {
+  while (writes() == Writes::kWait) WaitForWriter();
+}
+
+void FileTiering::WaitForWriter() {
+  constexpr int64_t kWaitMs = 20;
+  if (IsFull() && !keyspace_.FreeStep() && !Sweep()) full_for_ms_ += kWaitMs;
+  reader_.ApplyReleases();
+  writer_.WaitFor(kWaitMs);
+  server_.keep_alive();
 }
 
 bool FileTiering::SpillInBackground() {

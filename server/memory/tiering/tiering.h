@@ -46,6 +46,8 @@ class Tiering {
   enum class Writes : uint8_t { kRun, kWait, kFail };
   static constexpr const char* kFailedWriteError = "IOERR The memory is full, and tiering-dir cannot be written";
   virtual Writes writes() const = 0;
+  // Blocks the loop while writes must wait.
+  virtual void AwaitWrites() = 0;
   // Keeps a value in memory until it changes or its slot is unlocked. Returns the error of the read, if any.
   virtual std::string_view Pin(int db, std::string_view key) = 0;
   // Call it in the moment between two locks of a slot.
