@@ -157,6 +157,11 @@ Error Parts::StartTiering() {
   if (Error error = Tiering::Start(loop, config, keyspace, std::move(server), tiering)) return error;
   value_waits = std::make_unique<ValueWaits>(loop, config, keyspace, commands, clients, queries, *tiering,
                                              FootprintBuilder(services));
+  // Another thread builds the collections of an RDB, and the estimate of the used memory does not see them.
+  loop.AddBackgroundWork([this] {
+    if (is_loading()) services.memory.Measure();
+    return false;
+  });
   services.tiering = tiering.get();
   services.value_waits = value_waits.get();
   return {};

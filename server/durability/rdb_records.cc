@@ -89,6 +89,7 @@ void RdbRecords::Fill(Batch& batch) {
     if (record.kind != Kind::kValue) continue;
     BuiltValue value = values_.Take();
     record.object = std::move(value.object);
+    if (record.object != nullptr) batch.bytes += record.object->MemoryBytes();  // the file may have it compressed
     record.repaired = batch.Keep(value.repaired);
   }
   batch.bytes = std::max({batch.bytes, offset_ - begin, kBatchBytes});
