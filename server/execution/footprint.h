@@ -52,7 +52,7 @@ template <typename Visit>
 int FollowSelect(std::span<const QueuedCommand> commands, int db, int databases, const Visit& visit) {
   for (const QueuedCommand& command : commands) {
     visit(command, db);
-    if (command.row->selects_database()) db = DatabaseIn(command.argv[1], databases, db);
+    db = DatabaseAfter(*command.row, command.argv, db, databases);
   }
   return db;
 }

@@ -11,6 +11,11 @@ namespace tessera {
 
 // Returns `otherwise` unless the text is the number of one of the databases.
 int DatabaseIn(std::string_view text, int databases, int otherwise);
+// The database that is selected after the command.
+int DatabaseAfter(const CommandRow& row, const auto& argv, int db, int databases) {
+  if (row.selects_database()) db = DatabaseIn(argv[1], databases, db);
+  return db;
+}
 // The indexes of the arguments that name databases. COPY may repeat its option, and the last one counts.
 std::vector<size_t> DatabaseArguments(const CommandRow& row, std::span<const std::string_view> argv);
 // The indexes of the patterns of SORT: those of GET, and those of BY that have an asterisk.
