@@ -31,6 +31,7 @@ class AofReader {
 
   // Of the last kCommand; views are valid until the next Feed or Next.
   std::span<const std::string_view> argv() const { return argv_; }
+  std::string_view following() const { return std::string_view(buffer_).substr(scan_); }  // not checked yet
   uint64_t command_begin() const { return command_begin_; }
   uint64_t command_end() const { return command_end_; }
   std::optional<int64_t> command_stream_offset() const { return command_stream_offset_; }  // see AofPosition

@@ -76,6 +76,8 @@ class DatasetLoader {
   const std::string& note() const { return note_; }
   // After kCommand: where its file says it.
   uint64_t command_offset() const { return commands_->command_begin(); }
+  // After kCommand: the bytes that have been read beyond it, or beyond its transaction.
+  std::string_view following() const { return commands_->following(); }
   // After kCommand: its offset in the replication stream, if it is part of a history.
   std::optional<int64_t> stream_offset() const { return stream_offset_; }
   // After a kCommand that is not known: what the next checksum line says of it.

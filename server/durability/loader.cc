@@ -9,6 +9,7 @@
 #include "server/durability/missing_database.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/services.h"
+#include "server/execution/value_waits.h"
 #include "server/records/log.h"
 #include "server/store/keyspace.h"
 #include "server/values/types.h"
@@ -23,6 +24,7 @@ DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::Reco
       types_(services.types.list()),
       keyspace_(services.keyspace),
       dispatcher_(services.dispatcher),
+      value_waits_(services.value_waits),
       session_(0, SessionKind::kLoader),
       expired_(expired),
       pace_(config_),
@@ -70,6 +72,7 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
   }
   if (loader_.loaded_bytes() + static_cast<uint64_t>(config_.repl_backlog_size) >= total_bytes())
     recent_.Add(argv, loader_.stream_offset());
+  if (value_waits_ != nullptr) value_waits_->ReadAheadOnMiss(session_, argv, loader_.following());
   const Error refused = dispatcher_.Replay(session_, argv, now_ms);
   if (!refused) return true;
   if (IsErrorOf(refused.text(), ErrorKind::kIoError)) {

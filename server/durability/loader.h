@@ -15,6 +15,7 @@ namespace tessera {
 
 class Dispatcher;
 struct Services;
+class ValueWaits;
 
 class DatasetApplier {
  public:
@@ -57,6 +58,7 @@ class DatasetApplier {
   const TypeList types_;
   store::Keyspace& keyspace_;
   Dispatcher& dispatcher_;
+  const ValueWaits* const value_waits_;
   Session session_;  // executes the AOF's commands
   const ExpiredKeys expired_;
   LoadPace pace_;

@@ -7,6 +7,9 @@
 #include "server/base/one_line.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
+#include "server/config/wait_limit.h"
+#include "server/execution/blocked_keys.h"
+#include "server/execution/command_read_ahead.h"
 #include "server/memory/query_memory.h"
 #include "server/memory/tiering/tiering.h"
 #include "server/net/event_loop.h"
@@ -148,12 +151,12 @@ std::string_view ValueWaits::FirstError(const Values& values) {
   return {};
 }
 
-void ValueWaits::ReadAhead(int db, Argv argv) {
-  const CommandRow* row = ExecutableRow(commands_.Find(argv), argv.size());
-  if (row == nullptr) return;
-  NeedKeysOf(db, *row, argv);
-  for (const store::EntryRef entry : needed_) store::DiskValue::ReadAhead(entry);
-  needed_.clear();
+void ValueWaits::ReadAhead(const Session& session, std::string_view input) const {
+  CommandReadAhead(keyspace_, commands_, session.kind).AddInput(session.db, input);
+}
+
+void ValueWaits::ReadAheadOnMiss(const Session& session, Argv argv, std::string_view input) const {
+  if (CommandReadAhead(keyspace_, commands_, session.kind).Misses(session.db, argv)) ReadAhead(session, input);
 }
 
 std::string_view ValueWaits::ReadNow(int db, const CommandRow& row, Argv argv, Values& values) {

@@ -48,8 +48,10 @@ class ValueWaits {
   bool IsWaiting(const Session& session) const;
   void Forget(Session& session);
   bool NeedsDisk(int db, const CommandRow& row, Argv argv);
-  // Starts the reads of a request that follows a waiting one.
-  void ReadAhead(int db, Argv argv);
+  // Starts the reads of the session's next commands, which `input` has in RESP.
+  void ReadAhead(const Session& session, std::string_view input) const;
+  // For a session that cannot wait: the same, if the command before these would block the loop.
+  void ReadAheadOnMiss(const Session& session, Argv argv, std::string_view input) const;
   // Blocks the loop. Keep `values` until the command has ended. Returns the error of a read, if any.
   std::string_view ReadNow(int db, const CommandRow& row, Argv argv, Values& values);
 

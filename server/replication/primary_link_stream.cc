@@ -86,8 +86,8 @@ bool PrimaryLink::ApplyWaitingCommands() {
 
 // The stream stops at a command whose values cannot be read, because the datasets would differ without it.
 bool PrimaryLink::AwaitsValues(std::string_view following) {
-  constexpr int kCommandsAhead = 512;
   ValueWaits& waits = *services_.value_waits;
+  if (session_->link == nullptr) waits.ReadAheadOnMiss(*session_, argv_, following);
   Error refusal;
   const Gatekeeper::Verdict verdict = waits.JudgeReplayed(*session_, argv_, refusal);
   if (verdict == Gatekeeper::Verdict::kRefuse) next_read_ms_ = loop_.now().mono_ms() + 100;
@@ -95,13 +95,7 @@ bool PrimaryLink::AwaitsValues(std::string_view following) {
     lacks_values_ = verdict == Gatekeeper::Verdict::kRefuse;
     return lacks_values_;
   }
-  protocol::RequestParser parser(parser_.limits());
-  for (int i = 0; i < kCommandsAhead; ++i) {
-    const protocol::ParseResult result = parser.Parse(following, argv_);
-    if (result.status != protocol::ParseResult::Status::kCommand) break;
-    waits.ReadAhead(session_->db, argv_);
-    following.remove_prefix(result.consumed);
-  }
+  waits.ReadAhead(*session_, following);
   return true;
 }
 

@@ -54,7 +54,7 @@ template <bool kIsLocal = true>
       if (!execute(requests.argv[i], run.empty() ? nullptr : &run, input.bytes[used] != '*')) {
         // If the request waits for the disk, the following ones share that wait.
         if (ValueWaits* waits = services.value_waits; waits != nullptr && waits->IsWaiting(session))
-          while (++i < requests.count) waits->ReadAhead(session.db, requests.argv[i]);
+          waits->ReadAhead(session, input.bytes.substr(requests.ends[i]));
       } else {
         i += 1 + run.executed();
         used = requests.ends[i - 1];

@@ -54,8 +54,8 @@ std::string DiskValue::Bytes() const {
   std::string bytes;
   bytes.reserve(pieces_.size() * pieces_.front().read->bytes.size());
   for (const Piece& piece : pieces_) {
-    bytes += piece.read->bytes;
-    piece.read->was_used = true;
+    bytes.append(piece.read->bytes.data(), piece.read->bytes.size());
+    disk_->OnUsed(*piece.read);
   }
   return bytes;
 }

@@ -23,9 +23,8 @@ inline constexpr std::string_view kValueDiskHangsError = "IOERR The disk of tier
 // All readers of a record share this. It holds the record.
 struct RecordRead {
   bool is_pending = true;
-  bool was_used = false;
-  std::string_view error;  // one of the constants above
-  std::string bytes;       // it has its size from the start
+  std::string_view error;   // one of the constants above
+  std::vector<char> bytes;  // it has its size from the start
 };
 
 // Reads for clients never wait behind bulk reads.
@@ -43,6 +42,7 @@ class ValueDisk {
   // Starts a read whose result is kept until its first use, or for about a second. It does nothing if too many results
   // are kept. Returns true if the read has ended.
   virtual bool ReadAhead(RecordId id) = 0;
+  virtual void OnUsed(RecordRead& read) = 0;
   // Blocks the loop until the read has ended, or the disk hangs.
   virtual void Await(RecordRead& read) = 0;
   virtual bool reads_hang() const = 0;

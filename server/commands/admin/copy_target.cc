@@ -10,6 +10,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
 #include "server/commands/data.h"
+#include "server/execution/command_read_ahead.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
@@ -114,6 +115,18 @@ void ForEachChange(store::Keyspace& keyspace, std::string_view changes, const Vi
   }
 }
 
+// `changes` begins with the change that runs next.
+void ReadChangesAhead(const CommandContext& ctx, std::string_view changes) {
+  CommandReadAhead ahead(ctx.keyspace, ctx.services.commands, ctx.session.kind);
+  Change change;
+  std::vector<std::string_view> argv;
+  const auto take = [&] {
+    return TakeChange(changes, change) && change.Arguments(argv) && change.db < ctx.keyspace.database_count();
+  };
+  if (!take() || !ahead.Misses(change.db, argv)) return;
+  while (!ahead.is_full() && take()) ahead.Add(change.db, argv);
+}
+
 bool IsWellFormed(std::string_view changes) {
   for (Change change; TakeChange(changes, change);) continue;
   return changes.empty();
@@ -155,6 +168,7 @@ void Apply(CommandContext& ctx) {
     ChangeRunner runner(ctx, flags.find('v') != flags.npos);
     ForEachChange(ctx.keyspace, changes, [&](const Change& change) {
       if (change.slot < kSeveralSlots && !ready[change.slot]) return;
+      if (ctx.services.tiering != nullptr) ReadChangesAhead(ctx, {change.encoded.begin(), changes.end()});
       const Error error = runner.Write(change);
       if (!error) return;
       if (errors.size() < kErrorsMax) errors.push_back(fmt::format("{} ({})", error.text(), runner.last_name()));

@@ -23,8 +23,8 @@ namespace tessera::tiering {
 
 using store::RecordId;
 
-// A larger value has several records, so that little is wasted at the end of a segment. With a string's final zero,
-// this is a size class of the allocator.
+// A larger value has several records, so that little is wasted at the end of a segment. This fits a size
+// class of the allocator.
 inline constexpr size_t kRecordBytesMax = (128 << 10) - 1;
 inline constexpr size_t kRecordHeaderBytes = 16;
 inline constexpr RecordId kNoRecord = UINT32_MAX;

@@ -26,7 +26,7 @@ constexpr size_t kReadOverheadBytes = 384;
 struct RecordReader::SharedRead : store::RecordRead, std::enable_shared_from_this<SharedRead> {
   SharedRead(RecordReader& owner, RecordId id) : owner(owner), id(id) {
     bytes.resize(owner.log_.Find(id).bytes);
-    if (bytes.capacity() > std::string().capacity()) memory_bytes += malloc_usable_size(bytes.data());
+    if (!bytes.empty()) memory_bytes += malloc_usable_size(bytes.data());
     owner.Hold(id);
     owner.reads_.emplace(id, this);
     owner.figures_.buffer_bytes += memory_bytes;
@@ -42,7 +42,8 @@ struct RecordReader::SharedRead : store::RecordRead, std::enable_shared_from_thi
   size_t memory_bytes = kReadOverheadBytes;
   std::optional<ReadPriority> priority;  // of the best queue that it has entered
   Lane* lane = nullptr;                  // while it is being read
-  std::optional<int64_t> ahead_since_ms;
+  std::optional<Reads::iterator> place_ahead;
+  int64_t kept_since_ms = 0;
 };
 
 struct RecordReader::Batch {
@@ -110,7 +111,7 @@ bool RecordReader::CopyFromMemory(SharedRead& read) {
   const RecordLog::Location location = log_.Find(read.id);
   const char* buffer = log_.segments()[location.segment].buffer.get();
   if (buffer == nullptr) return false;
-  memcpy(read.bytes.data(), buffer + location.offset + kRecordHeaderBytes, location.bytes);
+  std::copy_n(buffer + location.offset + kRecordHeaderBytes, location.bytes, read.bytes.data());
   read.is_pending = false;
   ++figures_.ended_reads;
   unreadable_.erase(read.id);
@@ -120,24 +121,27 @@ bool RecordReader::CopyFromMemory(SharedRead& read) {
 bool RecordReader::ReadAhead(RecordId id) {
   if (ahead_bytes_ >= kAheadBytesMax && !reads_.contains(id)) return false;
   const std::shared_ptr<SharedRead> read = Share(id, ReadPriority::kClient);
-  if (!read->ahead_since_ms) {
-    read->ahead_since_ms = now_ms_;
+  if (!read->place_ahead) {
+    read->kept_since_ms = now_ms_;
     ahead_bytes_ += read->memory_bytes;
-    ahead_.push_back(read);
+    read->place_ahead = ahead_.insert(ahead_.end(), read);
   }
   return !read->is_pending;
 }
 
-void RecordReader::DropOldestReadAhead() {
-  ahead_bytes_ -= ahead_.front()->memory_bytes;
-  ahead_.front()->ahead_since_ms.reset();
-  ahead_.pop_front();
+void RecordReader::OnUsed(store::RecordRead& read) { DropReadAhead(static_cast<SharedRead&>(read)); }
+
+void RecordReader::DropReadAhead(SharedRead& read) {
+  const std::optional<Reads::iterator> place = std::exchange(read.place_ahead, std::nullopt);
+  if (!place) return;
+  ahead_bytes_ -= read.memory_bytes;
+  ahead_.erase(*place);
 }
 
-const std::string* RecordReader::BytesAtHand(RecordId id) const {
+std::optional<std::string_view> RecordReader::BytesAtHand(RecordId id) const {
   const auto known = reads_.find(id);
-  const bool is_read = known != reads_.end() && !known->second->is_pending && known->second->error.empty();
-  return is_read ? &known->second->bytes : nullptr;
+  if (known == reads_.end() || known->second->is_pending || !known->second->error.empty()) return std::nullopt;
+  return std::string_view(known->second->bytes.data(), known->second->bytes.size());
 }
 
 void RecordReader::Await(store::RecordRead& record_read) {
@@ -204,6 +208,7 @@ void RecordReader::Finish(Batch& batch) {
     SharedRead& read = *batch.items[i].read;
     read.is_pending = false;
     read.lane = nullptr;
+    read.kept_since_ms = now_ms_;
     last_read_failed_ = batch.places[i].error != 0;
     if (batch.items[i].is_intact && !last_read_failed_) {
       unreadable_.erase(read.id);
@@ -233,12 +238,11 @@ void RecordReader::NoteFailure(SharedRead& read, const BatchReader::Place& place
 
 void RecordReader::Poll() {
   for (const auto& lane : lanes_) lane->thread.Poll();
-  // A result that nobody uses must not keep the later ones in memory.
+  // Results that nobody uses must not keep others from being read ahead.
   const auto is_done = [this](const SharedRead& read) {
-    const bool is_in_the_way = !read.is_pending && ahead_bytes_ >= kAheadBytesMax && read.ahead_since_ms < now_ms_;
-    return read.was_used || is_in_the_way || read.ahead_since_ms <= now_ms_ - kAheadMs;
+    return !read.is_pending && now_ms_ - read.kept_since_ms > (ahead_bytes_ < kAheadBytesMax ? kAheadMs : 0);
   };
-  while (!ahead_.empty() && is_done(*ahead_.front())) DropOldestReadAhead();
+  while (!ahead_.empty() && is_done(*ahead_.front())) DropReadAhead(*ahead_.front());
   if (!retries_.empty() && !retries_.back()->is_pending) retries_.clear();
 }
 

@@ -6,7 +6,9 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <list>
 #include <memory>
+#include <optional>
 #include <set>
 #include <vector>
 
@@ -27,11 +29,12 @@ class RecordReader final : public store::ValueDisk {
   void CountEntry(RecordId id, int change) override;
   std::shared_ptr<store::RecordRead> Read(RecordId id, store::ReadPriority priority) override;
   bool ReadAhead(RecordId id) override;
+  void OnUsed(store::RecordRead& read) override;
   void Await(store::RecordRead& read) override;
   bool reads_hang() const override { return wait_ms() >= kHangsAfterMs; }
 
-  // The bytes of a record that has been read and is still in use, or null.
-  const std::string* BytesAtHand(RecordId id) const;
+  // The bytes of a record that has been read and is still in use.
+  std::optional<std::string_view> BytesAtHand(RecordId id) const;
   // Frees the records without holders. No expansion of a value may exist.
   void ApplyReleases();
   // Collects the batches that have ended.
@@ -61,7 +64,7 @@ class RecordReader final : public store::ValueDisk {
   struct Batch;
   struct Lane;
   using Queue = std::deque<std::weak_ptr<SharedRead>>;
-  using Reads = std::deque<std::shared_ptr<SharedRead>>;
+  using Reads = std::list<std::shared_ptr<SharedRead>>;
 
   std::shared_ptr<SharedRead> Share(RecordId id, store::ReadPriority priority);
   bool CopyFromMemory(SharedRead& read);
@@ -69,7 +72,7 @@ class RecordReader final : public store::ValueDisk {
   void StartBatch(Lane& lane, Queue& queue);
   void Finish(Batch& batch);
   void NoteFailure(SharedRead& read, const BatchReader::Place& place);
-  void DropOldestReadAhead();
+  void DropReadAhead(SharedRead& read);
   void RetryUnreadable();
 
   const ValueFile& file_;

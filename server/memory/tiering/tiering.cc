@@ -339,7 +339,7 @@ void FileTiering::Return(int db, const store::KeyRef& key, EntryRef entry) {
   Residents::KeptRecord kept;
   if (has_space && payload.frame.size() == sizeof(RecordId))
     store::ForEachRecord(payload.frame, [&](RecordId id) {
-      if (const std::string* record = reader_.BytesAtHand(id)) kept = {id, ChecksumOf(*record)};
+      if (const auto record = reader_.BytesAtHand(id)) kept = {id, ChecksumOf(*record)};
     });
   if (!keyspace_.db(db).Expand(key, entry)) return;
   if (kept.id != kNoRecord) reader_.Hold(kept.id);
@@ -352,7 +352,7 @@ void FileTiering::ReturnUsedValues() {
     if (!entry || !entry.is_on_disk()) continue;
     const CompressedValues::Payload payload(entry);
     bool is_at_hand = true;
-    store::ForEachRecord(payload.frame, [&](RecordId id) { is_at_hand &= reader_.BytesAtHand(id) != nullptr; });
+    store::ForEachRecord(payload.frame, [&](RecordId id) { is_at_hand &= reader_.BytesAtHand(id).has_value(); });
     // A read must not cause evictions or refused writes, so another value must be able to spill.
     const bool can_exchange = bytes_of_keys() < writer_.capacity_bytes() + payload.original_bytes &&
                               FreeSpace(Need::kUrgent) != Space::kBroken && ExcessOver(Limit() + Margin()) == 0;
