@@ -114,6 +114,11 @@ class Aggregation : public HitConsumer {
     if (!budget().exceeded()) Take(hit.key, std::move(row));
   }
 
+  uint64_t DocumentsNeeded() const override {
+    if (!NeedsDocuments(*pipeline_) || (computes_rows_later_ && HasFirstRows(cursor_->rows_ahead()))) return 0;
+    return rows_needed_ - std::min(rows_needed_, matches_);
+  }
+
   bool FinishSome() override { return pipeline_->FinishSome(); }
   Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) override {
     return Reply(reply, timed_out ? kTimeoutError : "");

@@ -7,6 +7,7 @@
 #include "server/search/error_codes.h"
 #include "server/search/indexes/documents.h"
 #include "server/search/state.h"
+#include "server/store/read_ahead.h"
 
 namespace tessera::search {
 namespace {
@@ -22,6 +23,7 @@ class CursorRead final : public TaskWithLongReply {
 
   bool Step(const Pause& pause) override {
     for (Pacer pacer(pause, 16); cursor_->needs_rows() && !stopped_;) {
+      store::ReadKeysAhead(keyspace_, 0, cursor_->rest.keys.begin(), cursor_->rest.keys.end(), std::identity());
       AddRow(cursor_->TakeKey());
       if (pacer.ShouldPause()) return false;
     }
@@ -55,11 +57,12 @@ class CursorRead final : public TaskWithLongReply {
   void AddRow(const std::string& key) {
     aggregate::Pipeline& pipeline = *cursor_->rows;
     const Schema& schema = live_->schema();
-    if ((readable_ && !readable_(key)) || !OpenDocument(keyspace_, key, schema.on, pipeline.budget())) return;
+    if (readable_ && !readable_(key)) return;
+    if (!NeedsDocuments(pipeline) && !OpenDocument(keyspace_, key, schema.on, pipeline.budget())) return;
     aggregate::Row row(pipeline.width());
     {
       const ByteBudget::Scope scope(pipeline.budget());  // the stage that keeps the row takes it again
-      LoadRow(keyspace_, schema, pipeline, key, cursor_->rest.dialect, row);
+      if (!LoadRow(keyspace_, schema, pipeline, key, cursor_->rest.dialect, row)) return;
     }
     pipeline.Push(std::move(row));
   }

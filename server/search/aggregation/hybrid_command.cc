@@ -14,6 +14,7 @@
 #include "server/search/error_codes.h"
 #include "server/search/queries/reply_parts.h"
 #include "server/search/state.h"
+#include "server/store/read_ahead.h"
 
 namespace tessera::search {
 namespace {
@@ -200,6 +201,9 @@ class HybridSearch final : public SlicedTask {
     Meter* const loader = MeterOf(QueryOf(ranking), &QueryProfile::loader);
     const Stopwatch watch(loader);
     if (loader != nullptr) ++loader->count;
+    if (NeedsDocuments(*pipeline_))
+      store::ReadKeysAhead(keyspace_, 0, ranking.begin(), ranking.end(),
+                           [](const auto& next) -> std::string_view { return next.second.key; });
     const auto entry = ranking.extract(ranking.begin());
     std::vector<ShardRow>& rows = local_[0].rows;
     const auto [place, added] = row_of_key_.try_emplace(entry.mapped().key, rows.size());

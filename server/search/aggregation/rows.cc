@@ -138,6 +138,12 @@ bool LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::P
   return true;
 }
 
+bool NeedsDocuments(const aggregate::Pipeline& pipeline) {
+  return pipeline.all_fields_column() || std::ranges::any_of(pipeline.inputs(), [](const auto& input) {
+           return input.source != aggregate::kKeyProperty;
+         });
+}
+
 void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row) {
   const auto fields = pipeline.FieldsOf(row);
   reply.Map(static_cast<int64_t>(fields.size()));

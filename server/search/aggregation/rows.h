@@ -27,6 +27,9 @@ std::shared_ptr<aggregate::Pipeline> NewPipeline(store::Keyspace& keyspace, cons
 bool LoadRow(store::Keyspace& keyspace, const Schema& schema, const aggregate::Pipeline& pipeline, std::string_view key,
              int dialect, aggregate::Row& row);
 
+// Whether LoadRow opens the document.
+bool NeedsDocuments(const aggregate::Pipeline& pipeline);
+
 // As a map of names and values.
 void ReplyRow(protocol::ReplyWriter& reply, const aggregate::Pipeline& pipeline, const aggregate::Row& row);
 

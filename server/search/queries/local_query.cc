@@ -7,6 +7,7 @@
 #include "server/search/indexes/catalog.h"
 #include "server/search/options.h"
 #include "server/search/state.h"
+#include "server/store/read_ahead.h"
 #include "server/types/handlers.h"
 
 namespace tessera::search {
@@ -44,7 +45,8 @@ class QueryTask final : public TaskWithLongReply {
       : consumer_(std::move(consumer)), query_(ctx, live, std::move(request)) {}
 
   bool Step(const Pause& pause) override {
-    if (!query_.Step([this](const Hit& hit) { consumer_->Add(hit); }, pause)) return false;
+    if (!query_.Step([this](const Hit& hit) { consumer_->Add(hit); }, pause, consumer_->DocumentsNeeded()))
+      return false;
     for (Pacer pacer(pause, 16); consumer_->FinishSome();)
       if (pacer.ShouldPause()) return false;
     return true;
@@ -215,19 +217,36 @@ void LocalQuery::Begin() {
   if (knn && live_.index.vectors(knn->field).MemoryBytes() >= kManyVectorBytes) place_ = Place::kWorker;
 }
 
-bool LocalQuery::Step(const QueryRun::Add& add, const Pause& pause) {
+void LocalQuery::Collect(size_t hits_max, const Pause& pause) {
+  run_ended_ = run_->Step([this](const Hit& hit) { collected_.push_back(hit); },
+                          [&] { return collected_.size() >= hits_max || pause(); });
+}
+
+// Returns false if it has paused.
+bool LocalQuery::PassOn(const QueryRun::Add& add, const Pause& pause, uint64_t documents) {
+  const size_t needed_end = passed_on_ + std::min<uint64_t>(documents, collected_.size() - passed_on_);
+  for (Pacer pacer(pause, 16); passed_on_ < collected_.size();) {
+    if (passed_on_ < needed_end)
+      store::ReadKeysAhead(keyspace_, 0, &collected_[passed_on_], collected_.data() + needed_end,
+                           std::mem_fn(&Hit::key));
+    add(collected_[passed_on_++]);
+    if (pacer.ShouldPause()) return false;
+  }
+  collected_.clear();
+  passed_on_ = 0;
+  return true;
+}
+
+bool LocalQuery::Step(const QueryRun::Add& add, const Pause& pause, uint64_t documents) {
   if (ended_) return true;
   if (!run_) Begin();
-  if (!collected_.empty()) {
-    for (Pacer pacer(pause, 16); passed_on_ < collected_.size();) {
-      add(collected_[passed_on_++]);
-      if (pacer.ShouldPause()) return false;
-    }
-    collected_.clear();
-    passed_on_ = 0;
+  const bool reads_ahead = documents != 0 && keyspace_.bytes_on_disk() != 0;
+  if (place_ == Place::kLoopAtFirst) place_ = Place::kWorker;
+  if (reads_ahead && collected_.empty() && !run_ended_) Collect(store::ReadAhead::kItemsMax, pause);
+  if (reads_ahead || !collected_.empty()) {
+    if (!PassOn(add, pause, reads_ahead ? documents : 0)) return false;
   } else if (!run_ended_) {
     run_ended_ = run_->Step(add, pause);
-    if (place_ == Place::kLoopAtFirst) place_ = Place::kWorker;
   }
   ended_ = run_ended_;
   if (ended_) run_.reset();
@@ -244,10 +263,7 @@ void LocalQuery::StepOnWorker(const Pause& pause) {
   // If the hits come this fast, most of the work is their consumer's, which needs the loop.
   constexpr size_t kHitsMax = 4096;
   if (!prepared_) return;
-  live_.gate.TryRead([&] {
-    run_ended_ = run_->Step([this](const Hit& hit) { collected_.push_back(hit); },
-                            [&] { return collected_.size() >= kHitsMax || live_.gate.closed() || pause(); });
-  });
+  live_.gate.TryRead([&] { Collect(kHitsMax, [&] { return live_.gate.closed() || pause(); }); });
   if (collected_.size() >= kHitsMax) place_ = Place::kLoop;
 }
 

@@ -56,7 +56,8 @@ class LocalQuery {
   LocalQuery(const CommandContext& ctx, LiveIndex& live, QueryRequest request);
 
   // As in QueryRun. The hits come nearest first for KNN, and otherwise in no particular order.
-  bool Step(const QueryRun::Add& add, const Pause& pause);
+  // `add` will open the documents of so many next hits. Those on disk are read ahead.
+  bool Step(const QueryRun::Add& add, const Pause& pause, uint64_t documents = 0);
   void Stop();
   bool ended() const { return ended_; }
   // As in SlicedTask. A worker collects hits, and the next Step passes them on. It does nothing unless it was prepared.
@@ -69,6 +70,8 @@ class LocalQuery {
   enum class Place : uint8_t { kLoopAtFirst, kWorker, kLoop };
 
   void Begin();
+  void Collect(size_t hits_max, const Pause& pause);
+  bool PassOn(const QueryRun::Add& add, const Pause& pause, uint64_t documents);
 
   const store::Keyspace& keyspace_;
   LiveIndex& live_;
@@ -86,6 +89,8 @@ class HitConsumer {
  public:
   virtual ~HitConsumer() = default;
   virtual void Add(const Hit& hit) = 0;
+  // For how many of the next hits Add will open the document, at most.
+  virtual uint64_t DocumentsNeeded() const = 0;
   // Does one row's worth of the work that follows the last hit. Returns false when there is no more.
   virtual bool FinishSome() { return false; }
   virtual Resumable Finish(protocol::ReplyWriter& reply, bool timed_out) = 0;

@@ -10,6 +10,7 @@
 #include "server/search/queries/reply_parts.h"
 #include "server/search/queries/search_request.h"
 #include "server/store/background_free.h"
+#include "server/store/read_ahead.h"
 #include "server/types/json/text.h"
 
 namespace tessera::search {
@@ -79,12 +80,24 @@ class RowCollector {
     std::push_heap(kept_.begin(), kept_.end(), Order{request_});
   }
 
+  bool sorts_by_documents() const {
+    return kept_max_ != 0 && sort_field_ != nullptr && sort_field_->type != FieldType::kNumeric;
+  }
+
   // From the last to the first.
   Resumable LoadRows() {
     if (request_.highlight || request_.summary) highlighter_.emplace(request_.query, live_->index);
-    for (; kept_.size() > (scope_ == SearchScope::kWhole ? request_.offset : 0); kept_.pop_back()) {
+    const auto skipped =
+        static_cast<ptrdiff_t>(std::min<uint64_t>(scope_ == SearchScope::kWhole ? request_.offset : 0, kept_.size()));
+    // Rows leave the heap early, so that their documents can be read ahead.
+    const ptrdiff_t lead = keyspace_.bytes_on_disk() != 0 ? store::ReadAhead::kItemsMax : 1;
+    for (ptrdiff_t in_heap = std::ssize(kept_); std::ssize(kept_) > skipped; kept_.pop_back()) {
       co_yield {};
-      std::pop_heap(kept_.begin(), kept_.end(), Order{request_});
+      for (; in_heap > std::max(skipped, std::ssize(kept_) - lead); --in_heap)
+        std::pop_heap(kept_.begin(), kept_.begin() + in_heap, Order{request_});
+      if (lead > 1)
+        store::ReadKeysAhead(keyspace_, 0, kept_.rbegin(), kept_.rend() - in_heap,
+                             [](const Kept& kept) -> std::string_view { return kept.row.key; });
       // A key may have been deleted between the slices of a long query.
       if (!Load(kept_.back())) {
         --total_;
@@ -281,6 +294,7 @@ class SearchConsumer final : public HitConsumer {
       : request_(std::move(request)), rows_(keyspace, std::move(live), request_, scope), done_(std::move(done)) {}
 
   void Add(const Hit& hit) override { rows_.Add(hit); }
+  uint64_t DocumentsNeeded() const override { return rows_.sorts_by_documents() ? UINT64_MAX : 0; }
   bool FinishSome() override {
     const Stopwatch watch(MeterOf(request_.query, &QueryProfile::loader));
     return loading_.Next();
