@@ -155,7 +155,7 @@ Error Parts::StartTiering() {
                                   if (!is_loading() && !loop.stopped()) scheduler.KeepAlive();
                                 }};
   if (Error error = Tiering::Start(loop, config, keyspace, std::move(server), tiering)) return error;
-  value_waits = std::make_unique<ValueWaits>(loop, config, keyspace, commands, clients, queries, *tiering,
+  value_waits = std::make_unique<ValueWaits>(loop, config, keyspace, commands, clients, blocked_keys, queries, *tiering,
                                              FootprintBuilder(services));
   // Another thread builds the collections of an RDB, and the estimate of the used memory does not see them.
   loop.AddBackgroundWork([this] {

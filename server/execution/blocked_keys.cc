@@ -155,6 +155,17 @@ std::span<const std::string> BlockedKeys::ArgumentsOf(Session& session) const {
   return it == waits_.end() ? std::span<const std::string>() : it->second->argv;
 }
 
+void BlockedKeys::ForEachWaiting(int db, std::string_view key, size_t count, const Visit& visit) const {
+  const Queues& queues = queues_[static_cast<size_t>(db)];
+  const auto found = queues.find(key);
+  if (found == queues.end()) return;
+  for (Session* session : found->second->sessions) {
+    if (count-- == 0) return;
+    const Wait& wait = *waits_.at(session);
+    visit(*wait.row, std::vector<std::string_view>(wait.argv.begin(), wait.argv.end()));
+  }
+}
+
 void BlockedKeys::Remove(Session& session) {
   const auto it = waits_.find(&session);
   if (it == waits_.end()) return;

@@ -99,6 +99,9 @@ class BlockedKeys : public store::ChangeObserver {
   void NoteDue(int64_t mono_us);
   // The arguments of a waiting client's next try. Empty if it does not wait for keys.
   std::span<const std::string> ArgumentsOf(Session& session) const;
+  // The commands of the first `count` clients that wait for the key.
+  using Visit = std::function<void(const CommandRow&, std::span<const std::string_view> argv)>;
+  void ForEachWaiting(int db, std::string_view key, size_t count, const Visit& visit) const;
   // Runs a command again: MONITOR has shown it already.
   bool IsTryingAgain(const Session& session) const { return retrying_ == &session; }
 

@@ -34,13 +34,14 @@ Obstacle ObstacleOf(uint64_t session_id) { return {Obstacle::Reason::kValues, st
 }  // namespace
 
 ValueWaits::ValueWaits(EventLoop& loop, const config::Config& config, store::Keyspace& keyspace,
-                       const CommandTable& commands, Clients& clients, const QueryMemory& queries, Tiering& tiering,
-                       FootprintBuilder footprints)
+                       const CommandTable& commands, Clients& clients, const BlockedKeys& blocked_keys,
+                       const QueryMemory& queries, Tiering& tiering, FootprintBuilder footprints)
     : loop_(loop),
       config_(config),
       keyspace_(keyspace),
       commands_(commands),
       clients_(clients),
+      blocked_keys_(blocked_keys),
       queries_(queries),
       tiering_(tiering),
       footprints_(std::move(footprints)) {
@@ -118,6 +119,23 @@ bool ValueWaits::LimitNeeds(const Session& session, const CommandRow& row) {
   return has_steps || bytes <= limit;
 }
 
+// A woken client runs directly after the write that wakes it. So that write waits for the values of both.
+void ValueWaits::NeedForWokenClients(const Session& session, const CommandRow& row, Argv argv) {
+  const bool is_exec = session.transaction.open && row.has(kEndsTransaction);
+  if (!is_exec && (session.transaction.open || !row.can_write() || row.has(kBlocking))) return;
+  // A guess of the number of new elements.
+  const size_t clients = is_exec ? session.transaction.commands.size() : std::max<size_t>(argv.size(), 3) - 2;
+  size_t bytes = 0;
+  for (const Footprint::Key& key : footprints_.Of(session, row, argv).keys) {
+    if (key.access != KeyAccess::kWrite) continue;
+    blocked_keys_.ForEachWaiting(key.db, key.name, clients, [&](const CommandRow& waiting, Argv arguments) {
+      size_t added = needed_.size();
+      if (bytes < store::ReadAhead::kBytesMax) NeedKeysOf(key.db, waiting, arguments);
+      for (; added < needed_.size(); ++added) bytes += store::CompressedValues::OriginalBytesOf(needed_[added]);
+    });
+  }
+}
+
 [[gnu::noinline]] bool ValueWaits::NeedsDisk(int db, const CommandRow& row, Argv argv) {
   NeedKeysOf(db, row, argv);
   const bool needs_disk = !needed_.empty();
@@ -135,7 +153,7 @@ ValueWaits::Values ValueWaits::StartReads() {
   return values;
 }
 
-std::string_view ValueWaits::FirstError(const Values& values) {
+std::string_view ValueWaits::FirstError(std::span<const store::DiskValue> values) {
   constexpr size_t kKeyBytesShown = 200;
   for (size_t i = 0; i < values.size(); ++i) {
     const std::string_view error = values[i].error();
@@ -182,7 +200,7 @@ ValueWaits::Verdict ValueWaits::Judge(Session& session, const CommandRow& row, A
   } else if (!needed_.empty() && !LimitNeeds(session, row)) {
     refusal = std::string(kOverBudget);
   } else {
-    verdict = needed_.empty() ? Verdict::kPass : JudgeNeeds(session, refusal);
+    verdict = JudgeNeeds(session, row, argv, refusal);
   }
   needed_.clear();
   if (verdict != Verdict::kHoldBack && !waits_.empty()) waits_.erase(session.id);
@@ -194,7 +212,10 @@ ValueWaits::Verdict ValueWaits::JudgeReplayed(Session& session, Argv argv, Error
   return row != nullptr ? Judge(session, *row, argv, refusal) : Verdict::kPass;
 }
 
-ValueWaits::Verdict ValueWaits::JudgeNeeds(Session& session, Error& refusal) {
+ValueWaits::Verdict ValueWaits::JudgeNeeds(Session& session, const CommandRow& row, Argv argv, Error& refusal) {
+  const size_t own_values = needed_.size();
+  if (blocked_keys_.key_count() != 0) NeedForWokenClients(session, row, argv);
+  if (needed_.empty()) return Verdict::kPass;
   const size_t needed_bytes = NeededBytes(), bytes = needed_bytes >= kLargeRequestBytes ? needed_bytes : 0;
   const bool needs_admission = bytes != 0 && session.link != nullptr && waits_[session.id].bytes == 0;
   if (needs_admission && !(unadmitted_.empty() && HasMemoryFor(bytes))) {
@@ -207,7 +228,7 @@ ValueWaits::Verdict ValueWaits::JudgeNeeds(Session& session, Error& refusal) {
       return Hold(session, Wait::For::kReads, bytes, std::move(values));
     for (store::DiskValue& value : values) value.Await();
   }
-  if (const std::string_view error = FirstError(values); !error.empty()) {
+  if (const std::string_view error = FirstError(std::span(values).first(own_values)); !error.empty()) {
     refusal = std::string(error);
     return Verdict::kRefuse;
   }

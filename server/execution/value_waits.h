@@ -23,6 +23,7 @@ namespace tessera {
 namespace config {
 struct Config;
 }
+class BlockedKeys;
 class Clients;
 class CommandTable;
 class EventLoop;
@@ -36,7 +37,8 @@ class ValueWaits {
   using Values = std::vector<store::DiskValue>;
 
   ValueWaits(EventLoop& loop, const config::Config& config, store::Keyspace& keyspace, const CommandTable& commands,
-             Clients& clients, const QueryMemory& queries, Tiering& tiering, FootprintBuilder footprints);
+             Clients& clients, const BlockedKeys& blocked_keys, const QueryMemory& queries, Tiering& tiering,
+             FootprintBuilder footprints);
   ValueWaits(const ValueWaits&) = delete;
 
   // Adds the values that the request of the next Judge reads, although their keys are not among its key arguments.
@@ -71,9 +73,10 @@ class ValueWaits {
   // Returns whether the request may need more memory.
   bool FindNeeds(const Session& session, const CommandRow& row, Argv argv);
   bool LimitNeeds(const Session& session, const CommandRow& row);
+  void NeedForWokenClients(const Session& session, const CommandRow& row, Argv argv);
   Values StartReads();
-  std::string_view FirstError(const Values& values);
-  Verdict JudgeNeeds(Session& session, Error& refusal);
+  std::string_view FirstError(std::span<const store::DiskValue> values);
+  Verdict JudgeNeeds(Session& session, const CommandRow& row, Argv argv, Error& refusal);
   Verdict Hold(Session& session, Wait::For reason, size_t bytes, Values values);
   void Release(uint64_t session_id, Wait& wait);
   size_t NeededBytes() const;
@@ -87,6 +90,7 @@ class ValueWaits {
   store::Keyspace& keyspace_;
   const CommandTable& commands_;
   Clients& clients_;
+  const BlockedKeys& blocked_keys_;
   const QueryMemory& queries_;
   Tiering& tiering_;
   FootprintBuilder footprints_;
