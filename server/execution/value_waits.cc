@@ -104,12 +104,14 @@ size_t ValueWaits::NeededBytes() const {
 
 // A script or a transaction reads the values beyond the limit one command at a time. Returns false for another command.
 bool ValueWaits::LimitNeeds(const Session& session, const CommandRow& row) {
+  has_merged_needs_ = false;
   const bool has_steps =
       row.is_script() || row.has(kEndsTransaction | kCarriesCommands) || session.kind != SessionKind::kNormal;
   const size_t limit = has_steps ? queries_.limit() : std::max(queries_.limit(), kNeededBytesMax);
   if (NeededBytes() <= limit) return true;
   std::set<const uint8_t*> seen;
-  std::erase_if(needed_, [&seen](store::EntryRef entry) { return !seen.insert(entry.block()).second; });
+  has_merged_needs_ =
+      std::erase_if(needed_, [&seen](store::EntryRef entry) { return !seen.insert(entry.block()).second; }) != 0;
   size_t bytes = 0;
   const auto beyond = std::ranges::find_if(needed_, [&](store::EntryRef entry) {
     bytes += store::CompressedValues::OriginalBytesOf(entry);
@@ -187,6 +189,12 @@ std::string_view ValueWaits::ReadNow(int db, const CommandRow& row, Argv argv, V
   return error;
 }
 
+void ValueWaits::FreeRead(store::EntryRef entry) {
+  if (next_freed_ >= passed_.size() || !entry || !entry.is_on_disk()) return;
+  if (!passed_[next_freed_].IsValueOf(entry)) return;
+  const store::DiskValue freed = std::move(passed_[next_freed_++]);
+}
+
 // ---- waiting
 
 ValueWaits::Verdict ValueWaits::Judge(Session& session, const CommandRow& row, Argv argv, Error& refusal) {
@@ -233,6 +241,8 @@ ValueWaits::Verdict ValueWaits::JudgeNeeds(Session& session, const CommandRow& r
     return Verdict::kRefuse;
   }
   passed_ = std::move(values);
+  // The values of a small request stay, so that they can return to the memory.
+  next_freed_ = needed_bytes > store::kHeldExpansionBytesMax && !has_merged_needs_ ? 0 : SIZE_MAX;
   return Verdict::kPass;
 }
 

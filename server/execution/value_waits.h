@@ -56,6 +56,9 @@ class ValueWaits {
   void ReadAheadOnMiss(const Session& session, Argv argv, std::string_view input) const;
   // Blocks the loop. Keep `values` until the command has ended. Returns the error of a read, if any.
   std::string_view ReadNow(int db, const CommandRow& row, Argv argv, Values& values);
+  // The running command, which is not nested, has finished with this key argument. A large one then frees its reads
+  // while its reply grows. Call it in the order of the arguments.
+  void FreeRead(store::EntryRef entry);
 
  private:
   struct Wait {
@@ -100,6 +103,8 @@ class ValueWaits {
   std::unordered_map<uint64_t, Wait> waits_;  // by the ID of the session
   std::deque<uint64_t> unadmitted_;           // the sessions that wait until other large reads have ended
   Values passed_;                             // of the last request that has passed
+  size_t next_freed_ = SIZE_MAX;              // in passed_
+  bool has_merged_needs_ = false;             // a key that the request repeats is only once in needed_
   uint64_t progress_seen_ = 0;
   int64_t next_warning_ms_ = 0;
 };

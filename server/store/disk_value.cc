@@ -31,6 +31,10 @@ void DiskValue::StartReading(ReadPriority priority) {
   for (Piece& piece : pieces_) piece.read = disk_->Read(piece.id, priority);
 }
 
+bool DiskValue::IsValueOf(EntryRef entry) const {
+  return memcmp(CompressedValues::Payload(entry).frame.data(), &pieces_.front().id, sizeof(RecordId)) == 0;
+}
+
 bool DiskValue::is_pending() const {
   return std::ranges::any_of(pieces_, [](const Piece& piece) { return piece.read->is_pending; }) &&
          !disk_->reads_hang();

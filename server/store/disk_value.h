@@ -58,6 +58,8 @@ class DiskValue {
   // See ValueDisk::ReadAhead.
   static bool ReadAhead(EntryRef entry);
   void StartReading(ReadPriority priority);
+  // Whether the entry has these records. It must be on disk.
+  bool IsValueOf(EntryRef entry) const;
 
   // ---- after StartReading
   bool is_pending() const;  // false while the disk hangs

@@ -7,6 +7,8 @@
 #include "server/commands/strings/expiry_option.h"
 #include "server/commands/strings/value_condition.h"
 #include "server/commands/table.h"
+#include "server/execution/execution_unit.h"
+#include "server/execution/value_waits.h"
 #include "server/store/compressed_values.h"
 
 namespace tessera {
@@ -210,10 +212,19 @@ bool ForEachKey(CommandContext& ctx, size_t step, Visit visit) {
 
 void MGet(CommandContext& ctx) {
   ctx.reply.Array(static_cast<int64_t>(ctx.argv.size() - 1));
-  ForEachKey(ctx, 1, [&ctx](size_t at) {
-    const store::ExpansionScope scope(ctx.keyspace);
+  const auto reply = [&ctx](size_t at) {
     const EntryRef entry = ctx.Find(ctx.argv[at]);
     ReplyValue(ctx, entry && entry.type() == store::Type::kString ? entry : EntryRef());
+    return entry;
+  };
+  ForEachKey(ctx, 1, [&](size_t at) {
+    if (ctx.keyspace.compressed_values() == nullptr) [[likely]] {
+      reply(at);
+      return true;
+    }
+    const store::ExpansionScope scope(ctx.keyspace);
+    const EntryRef entry = reply(at);
+    if (ctx.services.value_waits != nullptr && !ctx.services.unit.nested()) ctx.services.value_waits->FreeRead(entry);
     return true;
   });
 }
