@@ -22,6 +22,7 @@ namespace {
 
 // Other values of a request can leave the memory while it waits. After so many waits it blocks the loop for the rest.
 constexpr int kWaitRoundsMax = 16;
+constexpr int kWaitTickMs = 100;
 constexpr int kIdleTicksMax = 5;
 constexpr size_t kValuesOfBulkRead = 512;
 // Large requests share an eighth of query-memory-limit for their reads. One of them is always admitted.
@@ -51,7 +52,7 @@ ValueWaits::ValueWaits(EventLoop& loop, const config::Config& config, store::Key
     AdmitNext();
     return false;
   });
-  loop.Every(100, [this] { Tick(); });
+  loop.Every(kWaitTickMs, [this] { Tick(); });
 }
 
 // ---- what a request needs
@@ -211,7 +212,10 @@ ValueWaits::Verdict ValueWaits::Judge(Session& session, const CommandRow& row, A
     verdict = JudgeNeeds(session, row, argv, refusal);
   }
   needed_.clear();
-  if (verdict != Verdict::kHoldBack && !waits_.empty()) waits_.erase(session.id);
+  if (verdict == Verdict::kRefuse && !refusal) refusal = "IOERR The disk of tiering-dir is too slow";
+  // An overdue wait stays for a moment, so that a pipeline waits once, and not once for each request.
+  if (const auto wait = waits_.find(session.id); verdict != Verdict::kHoldBack && wait != waits_.end())
+    if (!IsOverdue(session.id, wait->second)) waits_.erase(wait);
   return verdict;
 }
 
@@ -248,9 +252,24 @@ ValueWaits::Verdict ValueWaits::JudgeNeeds(Session& session, const CommandRow& r
 
 ValueWaits::Verdict ValueWaits::Hold(Session& session, Wait::For reason, size_t bytes, Values values) {
   Wait& wait = waits_[session.id];
-  wait = {.reason = reason, .values = std::move(values), .bytes = bytes, .rounds = wait.rounds};
+  if (IsOverdue(session.id, wait)) {
+    wait = {.waited_ms = wait.waited_ms, .idle_ticks = wait.idle_ticks};
+    return Verdict::kRefuse;
+  }
+  wait = {.reason = reason,
+          .values = std::move(values),
+          .bytes = bytes,
+          .rounds = wait.rounds,
+          .waited_ms = wait.waited_ms};
   clients_.held().Hold(session, ObstacleOf(session.id), loop_.now().mono_us);
   return Verdict::kHoldBack;
+}
+
+// The commands of a primary or of a migration have no client to which an error could go.
+bool ValueWaits::IsOverdue(uint64_t session_id, const Wait& wait) const {
+  if (wait.waited_ms < WaitLimitMs(config_.cluster_node_timeout)) return false;
+  const Session* session = clients_.Find(session_id);
+  return session != nullptr && session->kind == SessionKind::kNormal;
 }
 
 bool ValueWaits::IsWaiting(const Session& session) const {
@@ -271,11 +290,16 @@ void ValueWaits::Release(uint64_t session_id, Wait& wait) {
 
 void ValueWaits::ReleaseReady() {
   const bool writes_wait = tiering_.writes() == Tiering::Writes::kWait;
+  std::vector<std::pair<int64_t, uint64_t>> writers;
   for (auto& [session_id, wait] : waits_) {
     while (wait.ended < wait.values.size() && !wait.values[wait.ended].is_pending()) ++wait.ended;
     const bool has_values = wait.reason == Wait::For::kReads && wait.ended == wait.values.size();
-    if (has_values || (wait.reason == Wait::For::kWriting && !writes_wait)) Release(session_id, wait);
+    if (has_values) Release(session_id, wait);
+    if (wait.reason == Wait::For::kWriting && !writes_wait) writers.emplace_back(wait.waited_ms, session_id);
   }
+  // The first writers may take all the space, so the longest wait ends first.
+  std::ranges::sort(writers, std::greater());
+  for (const auto& [waited_ms, session_id] : writers) Release(session_id, waits_.at(session_id));
 }
 
 bool ValueWaits::HasMemoryFor(size_t bytes) const {
@@ -297,7 +321,14 @@ void ValueWaits::AdmitNext() {
 // A released request may not come back: its client has left, or another gate has stopped it.
 void ValueWaits::Tick() {
   ReleaseReady();
-  for (auto& [session_id, wait] : waits_) wait.idle_ticks += wait.reason == Wait::For::kNothing ? 1 : 0;
+  for (auto& [session_id, wait] : waits_) {
+    if (wait.reason == Wait::For::kNothing) {
+      ++wait.idle_ticks;
+      continue;
+    }
+    wait.waited_ms += kWaitTickMs;
+    if (IsOverdue(session_id, wait)) Release(session_id, wait);
+  }
   std::erase_if(waits_, [](const auto& wait) { return wait.second.idle_ticks > kIdleTicksMax; });
   needed_.shrink_to_fit();
   positions_ = std::vector<KeyPosition>();

@@ -68,6 +68,7 @@ class ValueWaits {
     size_t ended = 0;  // the number of leading values whose reads have ended
     size_t bytes = 0;  // that it needs; 0 for a small request
     int rounds = 0;
+    int64_t waited_ms = 0;  // in all rounds
     int idle_ticks = 0;  // since it was released
   };
 
@@ -81,6 +82,7 @@ class ValueWaits {
   std::string_view FirstError(std::span<const store::DiskValue> values);
   Verdict JudgeNeeds(Session& session, const CommandRow& row, Argv argv, Error& refusal);
   Verdict Hold(Session& session, Wait::For reason, size_t bytes, Values values);
+  bool IsOverdue(uint64_t session_id, const Wait& wait) const;
   void Release(uint64_t session_id, Wait& wait);
   size_t NeededBytes() const;
   bool HasMemoryFor(size_t bytes) const;
