@@ -40,9 +40,17 @@ Error AppliedStream::Apply(Session& session, std::span<const std::string_view> c
   if (auto missing = MissingDatabase(command, keyspace_.database_count()))
     return fmt::format("cannot execute its '{}': {}", command[0], *missing);
   const bool was_open = session.transaction.open;
+  const auto changes = stats_.dirty;
   const Error error = dispatcher_.Replay(session, command, wall_ms);
   const bool is_open = session.transaction.open;
   const bool ended = was_open && !is_open;  // then it is not EXEC that failed
+  // The link waits for the values that a command names, but the read of another value can fail.
+  const auto is_failed_read = [](const auto& failure) { return IsErrorOf(failure.error, ErrorKind::kIoError); };
+  if (error && (ended ? std::ranges::any_of(dispatcher_.failed_in_transaction(), is_failed_read)
+                      : IsErrorOf(error.text(), ErrorKind::kIoError))) {
+    failed_read_ = stats_.dirty != changes ? FailedRead::kAmidChanges : FailedRead::kBeforeChanges;
+    return fmt::format("tiering-dir has failed during its '{}'", command[0]);
+  }
   if (error && !ended) CountFailure(command[0], error.text());
   if (was_open || is_open) {
     const bool logged = !error || ended;
@@ -88,14 +96,6 @@ void AppliedStream::EndTransaction() {
 
 void AppliedStream::CountFailure(std::string_view name, std::string_view error) {
   ++stats_.unexpected_error_replies;
-  // The link waits for the values that a command names. Another one has failed, and the write cannot be repeated.
-  if (IsErrorOf(error, ErrorKind::kIoError)) {
-    log::Warning(
-        "Cannot apply the primary's '{}', because tiering-dir has failed. Exiting, so that it is not acknowledged.",
-        name);
-    log::Flush();
-    std::_Exit(1);
-  }
   std::string kind = fmt::format("{} {}", name, error.substr(0, error.find(' ')));
   if (failures_logged_.size() >= kFailuresLoggedMax || !failures_logged_.insert(std::move(kind)).second) return;
   // Redis's text, which alerts look for.

@@ -39,7 +39,13 @@ class AppliedStream {
   void PassOn(std::string_view raw);
   // Of a transaction whose EXEC has not arrived. The offset does not include them yet.
   size_t pending_bytes() const { return transaction_.raw.size(); }
-  void LinkEnded() { transaction_ = {}; }
+  // Whether the error of Apply came from tiering-dir. That command or transaction has gone to nobody.
+  enum class FailedRead : uint8_t { kNo, kBeforeChanges, kAmidChanges };
+  FailedRead failed_read() const { return failed_read_; }
+  void LinkEnded() {
+    transaction_ = {};
+    failed_read_ = FailedRead::kNo;
+  }
 
  private:
   struct Transaction {
@@ -59,6 +65,7 @@ class AppliedStream {
   Stats& stats_;
   ReplicationStream& stream_;
   Transaction transaction_;
+  FailedRead failed_read_ = FailedRead::kNo;
   std::set<std::string> failures_logged_;
 };
 

@@ -8,12 +8,14 @@
 #include "server/base/reused_buffer.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
+#include "server/durability/durability.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/value_waits.h"
 #include "server/net/event_loop.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/primary_link.h"
+#include "server/replication/replication.h"
 
 namespace tessera {
 namespace {
@@ -78,7 +80,7 @@ bool PrimaryLink::ApplyWaitingCommands() {
   next_read_ms_ = 0;
   session_->link = nullptr;  // such a session cannot wait, so its reads block
   ReadStream();
-  if (session_ == nullptr) return true;
+  if (session_ == nullptr) return !(replaces_dataset_ && cannot_follow());
   session_->link = &face_;
   log::Warning("Cannot apply the last {} bytes from the primary, because tiering-dir has failed", unapplied_bytes());
   return false;
@@ -104,6 +106,13 @@ void PrimaryLink::LimitWaitingBytes() {
 }
 
 void PrimaryLink::RejectStream(const std::string& why, TryAgain again) {
+  using enum AppliedStream::FailedRead;
+  replaces_dataset_ |= applied_.failed_read() != kNo;
+  // No offset describes half of a transaction, so this dataset must be neither saved nor continued.
+  if (applied_.failed_read() == kAmidChanges) {
+    services_.durability.DatasetDiscarded();
+    replication_.ForsakeHistory();
+  }
   EndStream();
   Drop(why, again);
   refusals_ = std::max(refusals_, 1);

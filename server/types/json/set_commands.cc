@@ -253,6 +253,10 @@ void SetMany(CommandContext& ctx) {
   for (Staged& one : staged) {
     if (!one.last) continue;
     one.Expand(steps);
+    // The earlier keys may have pushed this one to the disk. If it cannot come back, the staged copy takes its place.
+    if (ctx.services.tiering != nullptr && !store::ReadFromDisk(ctx.db().Peek(one.key)).empty() &&
+        !ctx.db().SetObject(one.key, std::make_unique<Value>(one.document), store::Expiry::Keep()))
+      return ctx.reply.Error(store::kValueDiskFailsError);
     if (!Assign(ctx, one.key, one.exists, one.document, *one.last)) return;
     if (depends_on_node) PropagateResult(ctx, one.key, one.document, "$");
     one.document = {};

@@ -1,9 +1,11 @@
 """The disk of tiering-dir is damaged, full or hung."""
 
 import os
+import random
 
 import pytest
 
+from chaos.mix import Mix, Vocabulary
 from support import http
 from support.backups import new_server, send
 from support.group import Group
@@ -12,10 +14,22 @@ from support.proxy_port import ProxiedShards, connect
 from support.scenario import contains, equal
 from support.shards import ended_migration, keys_in_slot
 from support.slow_disk import HUNG, SlowDisks
-from support.tiering import ALL_COLD, check_values, cold_server, damage, figure, fill, fill_until_refused, tiered_server, wait_until_written
+from support.tiering import (
+    ALL_COLD,
+    check_values,
+    cold_server,
+    damage,
+    figure,
+    file_of,
+    fill,
+    fill_until_refused,
+    tiered_server,
+    wait_until_written,
+)
 from support.volume import Volume
 from support.wait import eventually
 
+SETTINGS = {"rounds": 15, "seed": 1}
 TEXT = b"precious"
 
 
@@ -149,3 +163,65 @@ def test_a_full_disk_loses_nothing(options):
     eventually(lambda: server.info()["tiering_status"] == "ok", 30, "the server has noticed the space")
     fill(server, range(-5000, 0))
     check_values(server, stored)
+
+
+@pytest.mark.extended
+def test_a_slow_disk_ends_a_wait_at_the_wait_limit(options):
+    disks = SlowDisks()
+    server = cold_server(options, [("SETRANGE", number, 100_000, "x") for number in range(12)], prefix=disks.prefix)
+    server.call("CONFIG", "SET", "cluster-node-timeout", 1000, "query-memory-limit", "1mb")  # one read at a time
+    disks.slow_down(server, read_s=3)
+    clients = [server.client(timeout_s=60) for _ in range(12)]
+    for number, client in enumerate(clients):
+        client.send("GETRANGE", number, -1, -1)
+    equal({bytes(client.read()) for client in clients}, {b"x", b"IOERR The disk of tiering-dir is too slow"})
+    disks.heal(server)
+    eventually(lambda: all(client("GETRANGE", 0, -1, -1) == b"x" for client in clients), 30, "the clients are served again")
+
+
+@pytest.mark.sanitized
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_replica_survives_a_failed_read_in_a_write(options, in_transaction):
+    primary = new_server(options, repl_diskless_sync_delay=0)
+    replica = new_server(options, replicaof=[primary.host, primary.port], **ALL_COLD)
+    send(primary, [("SET", "bad", TEXT), ("RPUSH", "names", "bad"), ("WAIT", 1, 0)])
+    wait_until_written(replica)
+    damage(replica, TEXT)
+    replica.call("CONFIG", "SET", "masterauth", "wrong")  # delays the repair
+    writes = [("INCR", "counter"), ("SORT", "names", "BY", "nosort", "GET", "*", "STORE", "sorted")]
+    send(primary, [("MULTI",), *writes, ("EXEC",)] if in_transaction else writes)
+    eventually(lambda: "tiering-dir has failed" in replica.log(), 30)
+    equal(replica.info()["master_repl_offset"] == "0", in_transaction, "half of a transaction has no offset")
+    replica.call("CONFIG", "SET", "masterauth", "")
+    replica.call("REPLICAOF", primary.host, primary.port)
+    eventually(lambda: replica.client()("LRANGE", "sorted", 0, -1) == [TEXT], 60, "a full synchronisation has repaired it")
+    equal(replica.call("GET", "counter"), b"1")
+
+
+@pytest.mark.sanitized
+def test_json_mset_survives_the_loss_of_a_document_that_it_has_pushed_to_the_disk(options):
+    server = tiered_server(options)
+    send(server, [("JSON.SET", "last", "$", b'{"text":"%s"}' % (TEXT * 200)), ("EXPIRE", "last", 1000)])
+    fill(server, range(14_000))
+    wait_until_written(server)
+    server.call("JSON.GET", "last")  # it returns to the memory, and keeps its record
+    damage(server, TEXT * 200)
+    triples = [word for number in range(100) for word in (f"new{number}", "$", '"%s"' % ("x" * 100_000))]
+    server.call("EVAL", "return redis.call('JSON.MSET', unpack(ARGV))", 0, *triples, "last", "$.more", 1)
+    equal(server.call("JSON.GET", "last"), b'{"text":"%s","more":1}' % (TEXT * 200))
+    assert server.call("TTL", "last") > 0
+
+
+@pytest.mark.extended
+@pytest.mark.long_form(5, rounds=1000)
+def test_no_command_ends_the_process_when_its_values_are_lost(options):
+    server = new_server(options, rdb_key_save_delay=100_000, notify_keyspace_events="KEA", **ALL_COLD)
+    mix, client, failures = Mix(random.Random(options.seed), Vocabulary(server, databases=2)), server.client(), 0
+    for _ in range(options.rounds):
+        client.ok("FLUSHALL")
+        for _ in range(200):
+            client.pipeline(mix.draw("k:").commands)
+        client("BGSAVE")
+        os.truncate(file_of(server), 0)
+        failures += sum("IOERR" in str(client.pipeline(mix.draw("k:").commands)) for _ in range(200))
+    assert failures > 0 and client("PING") == b"PONG"
