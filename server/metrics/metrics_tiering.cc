@@ -1,7 +1,8 @@
-// Metrics of tiering-dir. All are absent without that option.
+// The node's capacity, and the metrics of tiering-dir, which are absent without that option.
 #include "server/clients/clients.h"
 #include "server/memory/tiering/tiering.h"
 #include "server/metrics/metrics_rows.h"
+#include "server/replication/dataset_fill.h"
 
 namespace tessera::metrics {
 namespace {
@@ -25,6 +26,15 @@ Value ClientsWaitingForValues(Source s) {
 }
 
 constexpr MetricRow kTiering[] = {
+    {"data_bytes",
+     kGauge,
+     [](Source s) { return Uint(MeasureFill(s.services).bytes); },
+     {"data_bytes", "Size of the data in memory and in tiering-dir."}},
+    {"data_capacity_bytes",
+     kGauge,
+     [](Source s) { return Uint(MeasureFill(s.services).capacity_bytes); },
+     {"data_capacity_bytes",
+      "Estimated size at which such data causes evictions or refused writes. 0 without a limit."}},
     {"tiering_status", kText, TieringStatus, {"tiering_disk_ok", "0 while the disk of tiering-dir fails or hangs."}},
     {"tiering_waiting_clients",
      kGauge,

@@ -37,4 +37,13 @@ struct Capacity {
   uint64_t hot_bytes = 0;
 };
 
+struct DatasetFill {
+  // The sizes are estimates, and a full cache is always near its capacity.
+  bool is_overfull() const { return capacity_bytes != 0 && bytes > capacity_bytes + capacity_bytes / 10; }
+  bool is_nearly_full() const { return capacity_bytes != 0 && bytes > capacity_bytes - capacity_bytes / 10; }
+
+  uint64_t bytes = 0;           // in memory and on disk
+  uint64_t capacity_bytes = 0;  // 0: no limit
+};
+
 }  // namespace tessera

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "server/memory/tiering/capacity.h"
 #include "server/memory/tiering/tiering.h"
 #include "server/status/units.h"
 #include "server/store/compressed_values.h"
@@ -52,8 +53,11 @@ void Footprint::Add(const Footprint& other, int64_t times) {
 uint64_t Footprint::InMemoryOf(const Primary& node, double compressed_share) const {
   const auto saved =
       static_cast<int64_t>(node.compresses() ? static_cast<double>(compressible) * (1 - compressed_share) : 0);
-  const int64_t on_disk = std::clamp<int64_t>(movable - saved, 0, static_cast<int64_t>(UsableDiskBytes(node)));
-  return static_cast<uint64_t>(std::max<int64_t>(bytes - saved - on_disk, 0));
+  const int64_t all = std::max<int64_t>(bytes - saved, 0), can_move = std::clamp<int64_t>(movable - saved, 0, all);
+  const bool evicts = node.info.Text("maxmemory_policy") != "noeviction";
+  const Capacity capacity = {.disk_bytes = UsableDiskBytes(node),
+                             .hot_bytes = evicts ? Capacity::HotBytesOf(InfoBytes(node, "maxmemory")) : 0};
+  return capacity.MemoryFor({static_cast<uint64_t>(all - can_move), static_cast<uint64_t>(can_move)});
 }
 
 // The neighbours of a value stand in for the server's dictionary.
