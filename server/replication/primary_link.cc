@@ -7,14 +7,15 @@
 #include "protocol/request_writer.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
+#include "server/replication/dataset_fill.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
-#include "server/memory/tiering/tiering.h"
 
 namespace tessera {
 namespace {
@@ -174,6 +175,7 @@ void PrimaryLink::Cron() {
                                                           : "Timeout connecting to the MASTER...",
                             services_.config.repl_timeout));
   if (state_ == State::kOnline && services_.tiering != nullptr) ReplaceDamagedValues(now_ms);
+  if (state_ == State::kOnline && now_ms >= next_size_warning_ms_) WarnIfTooSmall(now_ms);
   if (state_ == State::kOnline && now_ms - last_ack_ms_ >= 1000) SendAcknowledgement();
 }
 
@@ -186,6 +188,18 @@ void PrimaryLink::ReplaceDamagedValues(int64_t now_ms) {
   damaged_.Reset();
   replaces_dataset_ = true;
   Drop("Values in tiering-dir cannot be read. A full synchronisation will replace them");
+}
+
+void PrimaryLink::WarnIfTooSmall(int64_t now_ms) {
+  constexpr int64_t kRepeatMs = 600'000;
+  // The keys of an earlier dataset count until they are freed.
+  const DatasetFill fill = MeasureFill(services_);
+  if (!fill.is_overfull() || services_.keyspace.doomed_keys() != 0) return;
+  next_size_warning_ms_ = now_ms + kRepeatMs;
+  log::Warning(
+      "This replica holds {} MB of data, but has a capacity of {} MB. As a primary it would evict keys or refuse "
+      "writes. Give it the maxmemory, tiering-dir and tiering-max-size of its primary",
+      fill.bytes >> 20, fill.capacity_bytes >> 20);
 }
 
 bool PrimaryLink::Work() {

@@ -122,6 +122,7 @@ class PrimaryLink {
   // Whether the command in argv_ must wait for tiering-dir.
   bool AwaitsValues(std::string_view following);
   void ReplaceDamagedValues(int64_t now_ms);
+  void WarnIfTooSmall(int64_t now_ms);
   void SendCommand(const std::vector<std::string_view>& words);
   void SendAcknowledgement();
   int64_t ConfirmedOffset() const;
@@ -148,6 +149,8 @@ class PrimaryLink {
   int refusals_ = 0;          // in a row, that will not change by themselves
   bool skips_ping_ = false;   // a primary at maxclients takes a connection that begins with PING for a client
   std::string last_refusal_;  // logged once, not once a second
+
+  int64_t next_size_warning_ms_ = 0;
 
   // Failures of tiering-dir.
   WaitTimer damaged_;

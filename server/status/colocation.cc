@@ -18,7 +18,7 @@ colocation::Owner AsOwner(const Member& member) {
     for (int slot = range.first; slot <= range.last; ++slot) owner.slots.set(static_cast<size_t>(slot));
   const NodeReport& report = member.report;
   owner.is_full = report.memory_limit > 0 && report.memory >= report.memory_limit / 100 * kFullPercent;
-  if (report.tiering && report.tiering->HasSpace(kFullPercent)) owner.is_full = false;
+  if (report.tiering && report.tiering->HasSpace(kFullPercent) && !report.fill.is_nearly_full()) owner.is_full = false;
   return owner;
 }
 

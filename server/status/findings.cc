@@ -113,6 +113,25 @@ Verdict FindFullTieringDisk(const Suspect& node) {
                   "Raise tiering-max-size, free space on the volume, add shards, or delete keys."};
 }
 
+Verdict FindMemoryFullOfKeys(const Suspect& node) {
+  constexpr int kDiskPercentMax = 75;
+  const NodeReport& report = node.member.report;
+  if (!report.tiering || !report.tiering->HasSpace(kDiskPercentMax) || !report.fill.is_nearly_full() || report.evicts)
+    return std::nullopt;
+  return Evidence{static_cast<int64_t>(report.fill.bytes),
+                  "has nearly filled its memory with keys and values that cannot move to its disk",
+                  "Raise maxmemory, add shards, or delete keys. A larger disk does not help."};
+}
+
+Verdict FindSmallReplica(const Suspect& node) {
+  const DatasetFill& fill = node.member.report.fill;
+  if (!node.member.report.is_replica || !fill.is_overfull()) return std::nullopt;
+  return Evidence{static_cast<int64_t>(fill.bytes - fill.capacity_bytes),
+                  fmt::format("holds {} with a capacity of {}, so it would evict keys or refuse writes as a primary",
+                              BytesText(fill.bytes), BytesText(fill.capacity_bytes)),
+                  "Give it the maxmemory, tiering-dir and tiering-max-size of its primary."};
+}
+
 Verdict FindUnreadReplies(const Suspect& node) {
   const char* remedy = "Fix or kill the client (omem in CLIENT LIST). client-output-buffer-limit bounds its memory.";
   if (!node.activity.unread.empty()) {
@@ -281,6 +300,8 @@ struct Rule {
 constexpr Rule kRules[] = {{"Failing disk", FindFailingTieringDisk},
                            {"Damaged values", FindDamagedValues},
                            {"Full disk", FindFullTieringDisk},
+                           {"Full memory", FindMemoryFullOfKeys},
+                           {"Small replica", FindSmallReplica},
                            {"Refused writes", FindRefusedWrites},
                            {"Refused connections", FindRefusedConnections},
                            {"Unfinished copy", FindAbandonedCopy},

@@ -316,9 +316,12 @@ class Assessment {
     const std::optional<TieringReport>& tiering = report.tiering;
     if (tiering && tiering->disk_fails()) flag("disk error", "cannot use its tiering-dir");
     if (tiering && tiering->damaged_records > 0) flag("damaged", "has damaged values on its disk");
+    if (report.is_replica && report.fill.is_overfull()) flag("too small", "is too small for the data of its primary");
     // A cache is meant to be full. So is the memory of a node that can still move values to its disk.
-    if (report.evicts || (tiering && tiering->HasSpace(kMemoryWarningPercent))) return;
-    if (tiering && !tiering->disk_fails()) flag("nearly full", "has little or no space left for values on its disk");
+    const bool has_disk_space = tiering && tiering->HasSpace(kMemoryWarningPercent);
+    if (report.evicts || (has_disk_space && !report.fill.is_nearly_full())) return;
+    if (tiering && !has_disk_space && !tiering->disk_fails())
+      flag("nearly full", "has little or no space left for values on its disk");
     if (row.memory_percent.value_or(0) >= kMemoryWarningPercent)
       flag("nearly full", fmt::format("uses {}% of its maxmemory", *row.memory_percent));
   }

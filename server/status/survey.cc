@@ -103,6 +103,8 @@ NodeReport ReportIn(const Fields& info) {
   report.memory_limit = info.Number("maxmemory");
   report.saved_memory = info.Number("compression_saved_bytes");
   report.tiering = TieringIn(info);
+  report.fill = {static_cast<uint64_t>(std::max<int64_t>(info.Number("data_bytes"), 0)),
+                 static_cast<uint64_t>(std::max<int64_t>(info.Number("data_capacity_bytes"), 0))};
   report.keys = info.Keys();
   report.requests_per_s = info.Find("instantaneous_ops_per_sec");
   report.clients = info.Find("connected_clients");

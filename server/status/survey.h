@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "protocol/resp_reply.h"
+#include "server/memory/tiering/capacity.h"
 #include "server/status/activity.h"
 #include "server/status/replies.h"
 
@@ -78,6 +79,7 @@ struct NodeReport {
   int64_t memory_limit = 0;
   int64_t saved_memory = 0;  // by value-compression
   std::optional<TieringReport> tiering = {};
+  DatasetFill fill = {};
   // The other node by slot.
   std::map<int, std::string> migrating = {}, importing = {};
   std::vector<ReportedMigration> migrations = {};

@@ -196,6 +196,42 @@ tests:
         exp_alerts:
           - exp_labels: {job: tessera, instance: a, severity: warning}
             exp_annotations: {summary: "a has filled 95% of its disk capacity for values. Raise tiering-max-size, or add shards."}
+  - name: TesseraKeysAlmostFillMemory
+    interval: 1m
+    input_series:
+      - {series: 'redis_data_bytes{job="tessera",instance="a"}', values: 85x5 95x6}
+      - {series: 'redis_data_capacity_bytes{job="tessera",instance="a"}', values: 100x12}
+      - {series: 'redis_tiering_value_bytes{job="tessera",instance="a"}', values: 50x12}
+      - {series: 'redis_tiering_capacity_bytes{job="tessera",instance="a"}', values: 1000x12}
+      - {series: 'redis_instance_info{job="tessera",instance="a",maxmemory_policy="noeviction"}', values: 1x12}
+      - {series: 'redis_data_bytes{job="tessera",instance="cache"}', values: 85x5 95x6}
+      - {series: 'redis_data_capacity_bytes{job="tessera",instance="cache"}', values: 100x12}
+      - {series: 'redis_tiering_value_bytes{job="tessera",instance="cache"}', values: 50x12}
+      - {series: 'redis_tiering_capacity_bytes{job="tessera",instance="cache"}', values: 1000x12}
+      - {series: 'redis_instance_info{job="tessera",instance="cache",maxmemory_policy="allkeys-lru"}', values: 1x12}
+    alert_rule_test:
+      - {alertname: TesseraKeysAlmostFillMemory, eval_time: 10m}
+      - alertname: TesseraKeysAlmostFillMemory
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a is at 95% of its capacity, although its disk has space. Raise maxmemory, or add shards."}
+  - name: TesseraReplicaTooSmall
+    interval: 1m
+    input_series:
+      - {series: 'redis_data_bytes{job="tessera",instance="a"}', values: 105x5 200x6}
+      - {series: 'redis_data_capacity_bytes{job="tessera",instance="a"}', values: 100x12}
+      - {series: 'redis_instance_info{job="tessera",instance="a",role="slave"}', values: 1x12}
+      - {series: 'redis_data_bytes{job="tessera",instance="unlimited"}', values: 105x5 200x6}
+      - {series: 'redis_data_capacity_bytes{job="tessera",instance="unlimited"}', values: 0x12}
+      - {series: 'redis_instance_info{job="tessera",instance="unlimited",role="slave"}', values: 1x12}
+    alert_rule_test:
+      - {alertname: TesseraReplicaTooSmall, eval_time: 10m}
+      - alertname: TesseraReplicaTooSmall
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a holds 200% of its capacity. As a primary it would evict keys or refuse writes."}
   - name: TesseraTieringDiskFails
     interval: 1m
     input_series:

@@ -93,6 +93,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has filled {{ $value | humanizePercentage }} of its disk capacity for values. Raise tiering-max-size, or add shards."
+      - alert: TesseraKeysAlmostFillMemory
+        expr: >-
+          redis_data_bytes{job="tessera"} / (redis_data_capacity_bytes{job="tessera"} > 0) > 0.9
+          and on (namespace, job, instance) redis_instance_info{job="tessera",maxmemory_policy="noeviction"}
+          and on (namespace, job, instance) redis_tiering_value_bytes{job="tessera"} / redis_tiering_capacity_bytes{job="tessera"} <= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity, although its disk has space. Raise maxmemory, or add shards."
+      - alert: TesseraReplicaTooSmall
+        expr: >-
+          redis_data_bytes{job="tessera"} / (redis_data_capacity_bytes{job="tessera"} > 0) > 1.1
+          and on (namespace, job, instance) redis_instance_info{job="tessera",role="slave"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of its capacity. As a primary it would evict keys or refuse writes."
       - alert: TesseraTieringDiskFails
         expr: redis_tiering_disk_ok{job="tessera"} == 0
         for: 1m
