@@ -54,7 +54,8 @@ uint64_t Footprint::InMemoryOf(const Primary& node, double compressed_share) con
   const auto saved =
       static_cast<int64_t>(node.compresses() ? static_cast<double>(compressible) * (1 - compressed_share) : 0);
   const int64_t all = std::max<int64_t>(bytes - saved, 0), can_move = std::clamp<int64_t>(movable - saved, 0, all);
-  const bool evicts = node.info.Text("maxmemory_policy") != "noeviction";
+  // With a volatile policy, the keys may have no TTL, and can then take all memory.
+  const bool evicts = node.info.Text("maxmemory_policy").starts_with("allkeys");
   const Capacity capacity = {.disk_bytes = UsableDiskBytes(node),
                              .hot_bytes = evicts ? Capacity::HotBytesOf(InfoBytes(node, "maxmemory")) : 0};
   return capacity.MemoryFor({static_cast<uint64_t>(all - can_move), static_cast<uint64_t>(can_move)});
