@@ -1,6 +1,7 @@
 #include "server/execution/command_read_ahead.h"
 
 #include <algorithm>
+#include <vector>
 
 #include "protocol/resp_parser.h"
 #include "server/execution/footprint.h"
@@ -11,26 +12,21 @@ const CommandRow* CommandReadAhead::RowOf(Argv argv) const {
   return ExecutableRow(sender_ == SessionKind::kNormal ? commands_.Find(argv) : commands_.FindInLog(argv), argv.size());
 }
 
-const std::vector<KeyPosition>& CommandReadAhead::KeysReadBy(const CommandRow* row, Argv argv) {
-  keys_.clear();
-  if (row == nullptr || row->keys.empty()) return keys_;
-  FindKeys(*row, argv, keys_);
-  std::erase_if(keys_, [row](const KeyPosition& key) { return !ReadsValue(*row, key.flags, /*has_followers=*/false); });
-  return keys_;
+store::EntryRef CommandReadAhead::EntryReadBy(const CommandRow& row, const RequestKey& key) const {
+  if (key.db >= keyspace_.database_count() || !ReadsValue(row, key.flags, /*has_followers=*/false)) return {};
+  return keyspace_.db(key.db).Peek(key.name);
 }
 
 bool CommandReadAhead::Misses(int db, Argv argv) {
-  return keyspace_.bytes_on_disk() != 0 &&
-         std::ranges::any_of(KeysReadBy(RowOf(argv), argv), [&](const KeyPosition& key) {
-           return store::ReadAhead::Misses(keyspace_.db(db).Peek(argv[static_cast<size_t>(key.index)]));
-         });
+  const CommandRow* row = keyspace_.bytes_on_disk() != 0 ? RowOf(argv) : nullptr;
+  const auto misses = [&](const RequestKey& key) { return store::ReadAhead::Misses(EntryReadBy(*row, key)); };
+  return row != nullptr && std::ranges::any_of(keys_.Find(*row, argv, db, keyspace_.database_count()), misses);
 }
 
 void CommandReadAhead::Add(int db, const CommandRow* row, Argv argv) {
-  const std::vector<KeyPosition>& keys = KeysReadBy(row, argv);
-  if (keys.empty() || db >= keyspace_.database_count()) return ahead_.Add({});
-  for (const KeyPosition& key : keys)
-    if (!is_full()) ahead_.Add(keyspace_.db(db).Peek(argv[static_cast<size_t>(key.index)]));
+  if (row == nullptr || keys_.Find(*row, argv, db, keyspace_.database_count()).empty()) return ahead_.Add({});
+  for (const RequestKey& key : keys_)
+    if (!is_full()) ahead_.Add(EntryReadBy(*row, key));
 }
 
 void CommandReadAhead::AddInput(int db, std::string_view input) {

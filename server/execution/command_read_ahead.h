@@ -3,10 +3,10 @@
 
 #include <span>
 #include <string_view>
-#include <vector>
 
 #include "server/clients/session.h"
 #include "server/rows/command_table.h"
+#include "server/rows/request_keys.h"
 #include "server/store/read_ahead.h"
 
 namespace tessera {
@@ -27,14 +27,15 @@ class CommandReadAhead {
 
  private:
   const CommandRow* RowOf(Argv argv) const;
-  const std::vector<KeyPosition>& KeysReadBy(const CommandRow* row, Argv argv);
+  // Null if the command does not read the value.
+  store::EntryRef EntryReadBy(const CommandRow& row, const RequestKey& key) const;
   void Add(int db, const CommandRow* row, Argv argv);
 
   const store::Keyspace& keyspace_;
   const CommandTable& commands_;
   const SessionKind sender_;
   store::ReadAhead ahead_;
-  std::vector<KeyPosition> keys_;
+  RequestKeys keys_;
 };
 
 }  // namespace tessera

@@ -69,7 +69,7 @@ class ValueWaits {
     size_t bytes = 0;  // that it needs; 0 for a small request
     int rounds = 0;
     int64_t waited_ms = 0;  // in all rounds
-    int idle_ticks = 0;  // since it was released
+    int idle_ticks = 0;     // since it was released
   };
 
   void Need(int db, std::string_view key);
