@@ -1,5 +1,7 @@
 #include "server/cluster/shape/shape_memory.h"
 
+#include <algorithm>
+
 #include "server/base/clock.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_imports.h"
@@ -15,6 +17,14 @@ constexpr int64_t kMemoryReturnsWithinMs = 2000;
 // The slots may have become smaller by then. A higher limit allows the next attempt at once.
 constexpr int64_t kRetryAfterOverflowMs = 60'000;
 
+// In `tessera-cluster run`, a node's share of the memory grows as slots arrive, up to about this. Otherwise it is 0.
+uint64_t LargestShare(const config::Config& config) {
+  const auto nodes = static_cast<uint64_t>(config.cluster_shards * (1 + config.cluster_replicas_per_shard));
+  const bool is_changing = config.maxmemory_share.numerator != 1;  // the final shares are 1/nodes
+  if (!is_changing || nodes == 0) return 0;
+  return (config.whole_maxmemory != 0 ? config.whole_maxmemory / 4 * 5 : config.whole_memory_limit) / nodes;
+}
+
 }  // namespace
 
 void ShapeMemory::Describe(cluster::shape::Local& local) const {
@@ -24,6 +34,8 @@ void ShapeMemory::Describe(cluster::shape::Local& local) const {
   local.capacity_bytes = fill.capacity_bytes;
   const uint64_t limit = services_.eviction.limit();
   if (limit == 0) return;
+  // The plan checks the final size of the shards before it removes one.
+  local.capacity_bytes += std::max(LargestShare(services_.config), limit) - limit;
   local.out_of_memory =
       overflow_ && limit <= overflow_->limit_bytes && local.now - overflow_->freed_ms < kRetryAfterOverflowMs;
 }
