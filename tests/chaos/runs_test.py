@@ -30,6 +30,11 @@ RUNS = {
     "redis": "--seed 10 --shape cluster --peer redis",
     "valkey": "--seed 10 --shape cluster --peer valkey",
 }
+FULL_RUNS = {
+    "cache": "--seed 1 --events stuck-clients slow-saves atomic-migration",
+    "store": "--seed 2 --events frozen-replica key-migration manual-failover",
+    "tiered": "--seed 3 --maxmemory-mb 12 --events slow-replica stalled-save primary-dies",
+}
 PEERS_IN_TURN = ["", "", "", "", "--peer redis", "", "", "", "", "--peer valkey"]
 
 
@@ -53,6 +58,26 @@ def check(done):
 @pytest.mark.timed
 def test_run(options, name):
     check(run(options, RUNS[name]))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("role", FULL_RUNS)
+@pytest.mark.timed
+def test_run_with_full_memory(options, role):
+    check(run(options, f"--full {role} {FULL_RUNS[role]}"))
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(10, seed=7, rounds=100)
+@pytest.mark.parametrize("role", FULL_RUNS)
+def test_many_events_with_full_memory(options, role):
+    check(run(options, f"--full {role} --seed {options.seed} --rounds {options.rounds}"))
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(20)
+def test_full_memory_with_five_gigabytes(options):
+    check(run(options, "--full tiered --seed 1 --maxmemory-mb 176"))
 
 
 @pytest.mark.long_only
