@@ -201,15 +201,15 @@ def test_a_replica_survives_a_failed_read_in_a_write(options, in_transaction):
 @pytest.mark.sanitized
 def test_json_mset_survives_the_loss_of_a_document_that_it_has_pushed_to_the_disk(options):
     server = tiered_server(options)
-    send(server, [("JSON.SET", "last", "$", b'{"text":"%s"}' % (TEXT * 200)), ("EXPIRE", "last", 1000)])
+    send(server, [("JSON.SET", "last", "$", b'{"text":"%s"}' % (TEXT * 12_000)), ("EXPIRE", "last", 1000)])
     fill(server, range(14_000))
     wait_until_written(server)
     server.call("JSON.GET", "last")  # it returns to the memory, and keeps its record
     damage(server, TEXT * 200)
-    triples = [word for number in range(100) for word in (f"new{number}", "$", '"%s"' % ("x" * 100_000))]
-    server.call("EVAL", "return redis.call('JSON.MSET', unpack(ARGV))", 0, *triples, "last", "$.more", 1)
-    equal(server.call("JSON.GET", "last"), b'{"text":"%s","more":1}' % (TEXT * 200))
-    assert server.call("TTL", "last") > 0
+    triples = [word for number in range(1500) for word in (f"new{number}", "$", '"%s"' % ("x" * 10_000))]
+    send(server, [("MULTI",), ("JSON.MSET", *triples, "last", "$.more", 1), ("EXEC",)])  # a transaction waits for the disk
+    equal(server.call("JSON.GET", "last"), b'{"text":"%s","more":1}' % (TEXT * 12_000))
+    assert server.call("TTL", "last") > 0 and figure(server, "errors") > 0
 
 
 @pytest.mark.extended
