@@ -12,8 +12,10 @@
 #include "server/config/special_options.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
+#include "server/memory/tiering/volume.h"
 #include "server/process/sibling_program.h"
 #include "server/tools/local/local_node.h"
+#include "server/tools/supervisor/cluster_directory.h"
 
 namespace tessera::tools::supervisor {
 namespace {
@@ -89,9 +91,14 @@ uint64_t DiskOfAllNodes(const Setup& setup) {
   if (uint64_t bytes = 0; cluster::ParseNumber(option("tiering-max-size"), bytes) && bytes != 0) return bytes;
   std::error_code error;
   std::filesystem::path path = std::filesystem::absolute(setup.directory, error) / option("tiering-dir");
+  std::vector<std::string> own_paths = {path};  // killed nodes have left their files there
+  for (int number = 1; std::filesystem::exists(setup.directory + "/" + NameOfNode(number), error); ++number) {
+    const std::filesystem::path node = std::filesystem::path(setup.directory) / NameOfNode(number);
+    own_paths.insert(own_paths.end(), {node / setup.config.dbfilename, node / setup.config.appenddirname});
+    if (node / option("tiering-dir") != path) own_paths.push_back(node / option("tiering-dir"));
+  }
   while (path.has_relative_path() && !std::filesystem::exists(path, error)) path = path.parent_path();
-  const std::filesystem::space_info space = std::filesystem::space(path, error);
-  return error ? 0 : space.available / 2;
+  return tiering::DefaultFileBytes(path, own_paths);
 }
 
 int DefaultShards(const Setup& setup) {
