@@ -25,6 +25,8 @@ namespace {
 
 using Descriptor = boost::asio::posix::stream_descriptor;
 constexpr size_t kReadBytes = 64 << 10, kPieceBytes = 16 << 10;
+// A replica writes its AOF and reviews its memory only between loop iterations.
+constexpr size_t kReadBytesPerTurn = 1 << 20;
 // More waits for the next turn, so that clients do not wait for all of it. A turn also writes twice as much as
 // it has added, up to the greater limit: no stream outruns its link.
 constexpr size_t kWriteBytesPerTurn = 32 << 10, kWriteBytesPerTurnMax = 4 << 20;
@@ -75,6 +77,7 @@ struct TcpLink::Impl {
   protocol::ByteShare overhead;
   std::shared_ptr<ByteStream> stream;
   bool connected = false, dead = false, reading = false, writing = false, paused = false, in_pieces = false;
+  size_t unyielded_bytes = 0;
   bool input_ended = false, output_ends = false;
   SocketAddress peer, local;
 };
@@ -127,7 +130,10 @@ void TcpLink::Impl::OnReadable() {
     received({bytes, static_cast<size_t>(n)});
   }
   // Asio would call again within this turn, for as long as there are bytes.
-  in_pieces ? reactor.Post([this, self = Self()] { WaitReadable(); }) : WaitReadable();
+  unyielded_bytes += static_cast<size_t>(std::max<ssize_t>(n, 0));
+  const bool yields = in_pieces || unyielded_bytes >= kReadBytesPerTurn;
+  if (yields) unyielded_bytes = 0;
+  yields ? reactor.Post([this, self = Self()] { WaitReadable(); }) : WaitReadable();
 }
 
 // The limit ends the loop even if the peer goes on sending.
