@@ -156,6 +156,7 @@ void AofFeed::BeginWrite() {
     attempt_.bytes.swap(buffer_);
     attempt_.adds_checksum = std::exchange(wants_checksum_, false);
   }
+  attempt_capacity_ = attempt_.bytes.capacity();
   attempt_.position = buffer_.empty() ? barrier_.position() : written_position_;
 }
 
@@ -188,6 +189,7 @@ void AofFeed::EndWrite() {
   }
   if (after_write_) std::exchange(after_write_, nullptr)(attempt_.status);
   Empty(attempt_.bytes, kBufferKept / 2);
+  attempt_capacity_ = attempt_.bytes.capacity();
   if (!delays_writes_ && !timed_out_) return;
   write_wait_.Reset();
   UpdateWaits();

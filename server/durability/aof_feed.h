@@ -84,6 +84,7 @@ class AofFeed {
   const std::string& last_error() const { return failure_.text(); }
   std::string last_reason() const { return failure_.reason(); }
   size_t buffered() const { return fed_ - written_; }
+  size_t memory_bytes() const { return buffer_.capacity() + attempt_capacity_ - 2 * std::string().capacity(); }
   uint64_t fed() const { return fed_; }
   uint64_t synced() const { return synced_; }
   bool sync_in_flight() const { return syncing_; }
@@ -162,6 +163,7 @@ class AofFeed {
   std::deque<Checkpoint> checkpoints_;  // not synced yet; only with appendfsync always
   bool wants_checksum_ = false;
   Attempt attempt_;
+  size_t attempt_capacity_ = std::string().capacity();  // of its bytes, which the loop may not always touch
   bool writing_ = false;
   std::function<void(const persistence::Status&)> after_write_;  // finishes a file that was closed during the attempt
   int64_t last_try_ms_ = 0;

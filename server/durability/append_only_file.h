@@ -61,7 +61,6 @@ class AppendOnlyFile final : private StreamSink {
   void RewriteIfDue();
   void SyncPolicyChanged() { feed_.PolicyChanged(); }
   // Gathered and not written yet.
-  size_t buffered() const { return feed_.buffered(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
   const AofFeed& feed() const { return feed_; }

@@ -77,7 +77,7 @@ class Durability {
   void Cron();  // every 100 ms: save points, everysec, automatic rewriting
   // Gathered for the AOF and not written yet.
   void ListBufferHolders(BufferHolders& holders) const;
-  size_t aof_buffer_bytes() const { return aof_.buffered(); }
+  size_t aof_buffer_bytes() const { return aof_.feed().memory_bytes(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
   std::string AofWriteRefusal() const { return aof_.WriteRefusal(); }

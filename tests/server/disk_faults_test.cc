@@ -92,7 +92,7 @@ class CountingServer {
            f.last_bgsave_ok && !f.aof_rewrite_scheduled;
   }
   std::string Refusal() const { return server_.durability.WriteRefusal(); }
-  size_t buffered() const { return server_.durability.aof_buffer_bytes(); }
+  size_t buffered() const { return server_.durability.figures().aof_buffer_length; }
   int64_t counted() const { return counted_; }
   int64_t promised() const { return promised_; }
   CommandFixture& server() { return server_; }
