@@ -79,11 +79,20 @@ CommandTable::Result CommandTable::FindInLog(std::span<const std::string_view> a
   return row == renamed_commands_.end() ? result : FindUnder(*row, argv);
 }
 
+// Long names and subcommands are in other functions, so that this one needs few registers.
 [[gnu::flatten]] CommandTable::Result CommandTable::Find(std::span<const std::string_view> argv) const {
+  const std::string_view name = argv[0];
+  if (name.size() > sizeof(Name::ends)) return FindLongName(argv);
+  const CommandRow* row = FindTop(name);
+  if (row != nullptr && row->subcommands.empty()) return {Found::kYes, row, nullptr};
+  return FindUnder(row, argv);
+}
+
+[[gnu::flatten, gnu::noinline]] CommandTable::Result CommandTable::FindLongName(Argv argv) const {
   return FindUnder(FindTop(argv[0]), argv);
 }
 
-CommandTable::Result CommandTable::FindUnder(const CommandRow* row, std::span<const std::string_view> argv) {
+[[gnu::noinline]] CommandTable::Result CommandTable::FindUnder(const CommandRow* row, Argv argv) {
   if (row == nullptr) return {Found::kUnknown, nullptr, nullptr};
   if (row->subcommands.empty() || argv.size() < 2) return {Found::kYes, row, nullptr};
   for (const CommandRow& sub : row->subcommands)

@@ -60,6 +60,7 @@ class CommandTable {
   size_t PlaceOf(std::string_view name) const;
   void AddName(Name name);
   void RemoveName(std::string_view name);
+  Result FindLongName(std::span<const std::string_view> argv) const;
   static Result FindUnder(const CommandRow* row, std::span<const std::string_view> argv);
 
   std::vector<const CommandRow*> rows_;
