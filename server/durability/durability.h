@@ -80,6 +80,10 @@ class Durability {
   size_t aof_buffer_bytes() const { return aof_.feed().memory_bytes(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
+  // A quick test for whether WriteRefusal can find anything.
+  bool may_refuse_writes() const {
+    return !figures_.last_bgsave_ok || !aof_.feed().last_write_ok() || aof_.feed().timed_out();
+  }
   std::string AofWriteRefusal() const { return aof_.WriteRefusal(); }
   // A slow disk makes writes wait before they execute (Obstacle::Reason::kDisk).
   bool delays_writes() const { return aof_.feed().delays_writes(); }

@@ -105,7 +105,7 @@ bool IsReplica(const Services& services) {
 // A quick test for whether Gates::RefusalOfAnyWrite can find anything.
 bool MayRefuseWrites(const Services& services) {
   return services.group != nullptr || services.commits.on() || IsReplica(services) ||
-         services.config.min_replicas_to_write != 0 || !services.durability.WriteRefusal().empty();
+         services.config.min_replicas_to_write != 0 || services.durability.may_refuse_writes();
 }
 
 constexpr const char* kCatchingUp = "LOADING This node is catching up with the shared settings";
