@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <utility>
+
 #include "server/records/log.h"
 #include "server/status/survey.h"
 
@@ -14,6 +17,24 @@ Error Reshaping::Advance() {
   if (Error error = CheckPlan()) return error;
   if (Error error = RemoveSurplusNodes()) return error;
   return memory_.Finish();
+}
+
+// A node that refuses the supervisor's login must not keep the others from starting.
+bool Reshaping::HasLoaded(int number) {
+  if (!nodes_.at(number).child().is_running()) return false;
+  Reply info;
+  if (client_.Call(number, {"INFO", "persistence"}, &info)) return silence_.passed();
+  return status::Fields::OfInfo(info.text).Number("loading") == 0;
+}
+
+bool Reshaping::MayStart(int number) {
+  const auto rank = [this](int node) { return std::pair(!setup_.IsSurplus(node), node); };
+  const auto is_awaited = [&](const auto& other) {
+    return rank(other.first) < rank(number) && !HasLoaded(other.first);
+  };
+  if (loads_in_order_ && std::ranges::any_of(nodes_, is_awaited)) return false;
+  silence_ = Deadline(kSilenceS);
+  return true;
 }
 
 Error Reshaping::CheckPlan() {

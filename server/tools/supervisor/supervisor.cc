@@ -64,8 +64,9 @@ class Supervisor {
       if (Error error = directory_.AddNode(number)) return error;
       nodes_.try_emplace(number, NameOfNode(number));
     }
+    if (Error error = memory_.Prepare()) return error;
     reshaping_.emplace(setup_, directory_, memory_, nodes_);
-    return memory_.Prepare();
+    return {};
   }
 
   void LogSetup() const {
@@ -94,8 +95,12 @@ class Supervisor {
       if (code == kRefusedToStart && (reshaping_ || node.exits_in_a_row() >= kStartAttempts))
         return fmt::format("{} cannot start. Its log ends with: {}", node.name(), node.last_log_line());
       log::Warning("{} has exited with status {}. Restarting it in {} s", node.name(), *code, delay_s);
+      if (code == 128 + SIGKILL && node.exits_in_a_row() > 1 && reshaping_ && reshaping_->loads_in_order()) {
+        log::Warning("Restarting the other nodes too, so that {} has the memory to load its data", node.name());
+        for (const auto& other : nodes_) other.second.child().Signal(SIGTERM);
+      }
     }
-    if (!node.IsDueToStart()) return {};
+    if (!node.IsDueToStart() || (reshaping_ && !reshaping_->MayStart(number))) return {};
     return node.Start(NodeCommand(setup_, directory_, number, memory_.Of(number)));
   }
 

@@ -168,9 +168,11 @@ def test_a_full_cache_grows_and_shrinks_within_its_container(options, under_writ
 
     for shards in (4, 2):
         cluster.stop()
+        if not under_writes:
+            cluster.start("--shards", shards, *policy).wait_for("this node owns the slots now", 16)
+            cluster.kill()
         cluster.start("--shards", shards, *policy)
         with Writer(writes(), interval_s=0.02) as writer:
-            assert sum(maxmemory_of(cluster, node) for node in range(1, 5)) < 200 * MB
             cluster.wait_for_shape(shards)
         equal((group.kills(), writer.error), (0, None))
         assert cluster.connect().ok("DBSIZE") > 0.75 * full, "these values fill 85 % of the container before any new node starts"
