@@ -11,7 +11,7 @@ from support.volume import Volume
 from support.wait import eventually
 
 # For anything that must happen. Only a failing run waits this long.
-PATIENCE_S = 60
+PATIENCE_S = int(os.environ.get("TESSERA_TEST_PATIENCE_S", 60))
 DISK_MEGABYTES = 48
 # What a node that is starting, loading or changing its role may answer.
 NOT_YET = (OSError, ReplyError)
@@ -75,6 +75,9 @@ class Node(Server):
     def launch(self):
         self._disconnect()
         return super().launch()
+
+    def start(self, timeout_s=PATIENCE_S, **options):
+        return super().start(timeout_s, **options)
 
     def info(self, section="default"):
         lines = self.call("INFO", section).decode(errors="replace").splitlines()

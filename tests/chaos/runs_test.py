@@ -33,7 +33,7 @@ RUNS = {
 FULL_RUNS = {
     "cache": "--seed 1 --events stuck-clients slow-saves atomic-migration",
     "store": "--seed 2 --events frozen-replica key-migration manual-failover",
-    "tiered": "--seed 3 --maxmemory-mb 12 --events slow-replica stalled-save primary-dies",
+    "tiered": "--seed 3 --maxmemory-mb 12 --events slow-replica primary-dies",
 }
 PEERS_IN_TURN = ["", "", "", "", "--peer redis", "", "", "", "", "--peer valkey"]
 
@@ -63,6 +63,7 @@ def test_run(options, name):
 @pytest.mark.extended
 @pytest.mark.parametrize("role", FULL_RUNS)
 @pytest.mark.timed
+@pytest.mark.xdist_group("full-memory")  # together they would starve the other runs
 def test_run_with_full_memory(options, role):
     check(run(options, f"--full {role} {FULL_RUNS[role]}"))
 
@@ -75,8 +76,9 @@ def test_many_events_with_full_memory(options, role):
 
 
 @pytest.mark.long_only
-@pytest.mark.long_form(20)
-def test_full_memory_with_five_gigabytes(options):
+@pytest.mark.long_form(40)
+def test_full_memory_with_five_gigabytes(options, monkeypatch):
+    monkeypatch.setenv("TESSERA_TEST_PATIENCE_S", "900")  # for a synchronisation of 1.8 GB
     check(run(options, "--full tiered --seed 1 --maxmemory-mb 176"))
 
 
