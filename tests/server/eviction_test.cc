@@ -126,7 +126,7 @@ TEST_F(EvictionTest, VolatileTtlTakesTheSoonestToExpire) {
 
 TEST_F(EvictionTest, VolatilePoliciesNeverTakeOtherKeys) {
   for (const char* policy : {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"}) {
-    server("FLUSHALL");
+    server("FLUSHDB");  // FLUSHALL would start a save, whose memory does not count
     while (server.keyspace.FreeStep()) {
     }
     Set("maxmemory-policy", policy);
