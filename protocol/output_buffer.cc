@@ -43,6 +43,14 @@ void OutputBuffer::Free(Chunk* chunk) {
 }
 
 [[gnu::noinline]] void OutputBuffer::NewChunk(size_t min_capacity) {
+  if (is_over_limit() && tail_->kept == nullptr && tail_->capacity >= min_capacity) {
+    const size_t before_tail = size_ - (tail_->capacity - room_);
+    if (before_tail > limit_) {
+      size_ = before_tail;
+      tail_->end = 0;
+      return AimAtTail();
+    }
+  }
   // Often only a line ending and the next header follow kept bytes.
   constexpr size_t kAfterKeptBytes = 256, kChunkBytesMin = 512;
   // Many small chunks would overflow the allocator's cache.
@@ -104,9 +112,15 @@ void OutputBuffer::AddTail(Chunk* chunk) {
     Commit(first);
     bytes.remove_prefix(first);
   }
-  NewChunk(bytes.size());
-  std::memcpy(cursor_, bytes.data(), bytes.size());
-  Commit(bytes.size());
+  if (size_ + bytes.size() > limit_) bytes = bytes.substr(0, limit_ - std::min(limit_, size_) + 1);
+  // A huge chunk would stay until all of it is sent, and returning it to the system would take long.
+  constexpr size_t kPieceBytesMax = (size_t{4} << 20) - sizeof(Chunk);
+  while (!bytes.empty()) {
+    NewChunk(std::min(bytes.size(), kPieceBytesMax));
+    const size_t copied = bytes.copy(cursor_, room_);
+    Commit(copied);
+    bytes.remove_prefix(copied);
+  }
 }
 
 OutputBuffer::Chunks OutputBuffer::chunks() const {
@@ -161,6 +175,7 @@ OutputBuffer::Mark OutputBuffer::End() {
 }
 
 void OutputBuffer::InsertAt(const Mark& mark, std::string_view bytes) {
+  if (is_over_limit()) return;
   SyncTail();
   Chunk* chunk = mark.chunk_;
   char* place = chunk->data() + mark.end_;
@@ -184,6 +199,7 @@ void OutputBuffer::InsertAt(const Mark& mark, std::string_view bytes) {
 }
 
 void OutputBuffer::Truncate(const Mark& mark) {
+  if (is_over_limit()) return;
   Chunk* rest = std::exchange(mark.chunk_->next, nullptr);
   while (rest != nullptr) Free(std::exchange(rest, rest->next));
   tail_ = mark.chunk_;

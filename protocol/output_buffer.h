@@ -8,6 +8,7 @@
 #include <sys/uio.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <cstring>
 #include <string>
 #include <string_view>
@@ -105,6 +106,10 @@ class OutputBuffer {
   // Forgets all that was appended after the mark.
   void Truncate(const Mark& mark);
 
+  // Beyond this size the buffer stops growing, and its content is garbage. The writer need not check for that.
+  void SetLimit(size_t bytes) { limit_ = bytes; }
+  bool is_over_limit() const { return size_ > limit_; }
+
   // Gives back the chunk kept for reuse, for connections that have been idle.
   void ReleaseSpare();
 
@@ -142,6 +147,7 @@ class OutputBuffer {
   Chunk* head_ = nullptr;
   Chunk* tail_ = nullptr;
   size_t allocated_ = 0;
+  size_t limit_ = SIZE_MAX;
   ByteShare owned_;
 };
 
