@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 
 #include "server/store/arena.h"
 #include "server/store/large_keys.h"
@@ -9,6 +10,7 @@
 namespace tessera::store {
 
 class Reclaimer;
+struct HeapString;
 
 struct StoreContext {
   StoreContext(size_t arena_bytes_max, uint64_t seed)
@@ -36,6 +38,7 @@ struct StoreContext {
   bool resize_began = false;       // in any table, since Keyspace::ResizeStep last looked
   Reclaimer* reclaimer = nullptr;  // frees large values elsewhere; null: everything is freed in place
   LargeKeys large_keys;
+  std::set<const HeapString*> borrowed;  // they belong to another keyspace, and maybe to another thread
 };
 
 }  // namespace tessera::store

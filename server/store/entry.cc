@@ -374,7 +374,8 @@ void FreeOwnedValue(StoreContext& context, const uint8_t* block) {
   if (encoding < Encoding::kHeap) return;
   void* pointer = ReadPointer(PartsOf(block).value);
   if (encoding == Encoding::kHeap) {
-    FreeHeapString(context, static_cast<HeapString*>(pointer));
+    auto* string = static_cast<HeapString*>(pointer);
+    if (!context.borrowed.contains(string)) FreeHeapString(context, string);
     return;
   }
   std::unique_ptr<Object> object(static_cast<Object*>(pointer));

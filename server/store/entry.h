@@ -85,9 +85,9 @@ class Object {
 // replaced instead of changed then.
 struct HeapString {
   size_t size : 48;
-  size_t readers : 16;  // the holders that are not keys
+  uint16_t readers;  // the holders that are not keys; no bit field, because a worker may be reading `size`
   size_t capacity : 48;
-  size_t other_holders : 16;
+  uint16_t other_holders;
   bool has_only_readers() const { return readers > other_holders; }
   char* data() { return reinterpret_cast<char*>(this + 1); }
   const char* data() const { return reinterpret_cast<const char*>(this + 1); }

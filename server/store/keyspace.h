@@ -246,6 +246,12 @@ class Database {
   // COPY: the same, and the entry stays; O(1) for large values.
   [[nodiscard]] bool CopyEntry(const KeyRef& from, Database& target, const KeyRef& to);
 
+  // ---- between two keyspaces with the same seed (database_transfer.cc). False: out of memory.
+  // Stores a string that the other one holds (Keyspace::Hold) for the life of this one. It must not be changed here.
+  [[nodiscard]] bool BorrowString(const KeyRef& key, const HeapString* string, Expiry expiry);
+  // Gives the key the state that it has in `other`, without copying a large value. `kind` applies if it exists in both.
+  [[nodiscard]] bool TakeFrom(Database& other, std::string_view key, ChangeKind kind);
+
   // RESTORE IDLETIME and FREQ, RDB loading: not a change, observers are not told.
   // Each under its own policy only: under the other the same bits would say something else.
   void SetIdleSeconds(const KeyRef& key, uint64_t idle_seconds);

@@ -103,6 +103,7 @@ struct Snapshot::State {
   uint64_t position = 0;
   uint64_t visited = 0;
   uint64_t total = 0;
+  bool takes_whole_buckets = false;
 
   bool Wants(uint32_t slot_number) const { return !filter || filter(static_cast<uint16_t>(slot_number)); }
   bool Emit(const Part& from, uint32_t slot_number, EntryRef entry) {
@@ -113,6 +114,7 @@ struct Snapshot::State {
   static uint32_t TableIndex(const Part& of, uint16_t slot_number) { return of.per_slot ? slot_number : 0; }
 
   bool VisitNextBucket(Part& from, const Table& table, size_t& budget);
+  void VisitWholeBucket(Part& from, const Table& table, size_t& budget, bool may_reach_back);
   void AdvanceTo(uint64_t next);
 };
 
@@ -136,6 +138,11 @@ SnapshotVisitor::Held Snapshot::held() const {
   SnapshotVisitor::Held held = state_->visitor.held();
   for (const State::Part& part : state_->parts) held.copies += part.mark_bytes + part.done.size() * sizeof(HashSet);
   return held;
+}
+
+void Snapshot::LimitTo(int db) {
+  std::erase_if(state_->parts, [db](const State::Part& part) { return part.db != db; });
+  state_->takes_whole_buckets = true;
 }
 
 bool Snapshot::done() const { return state_->part == state_->parts.size(); }
@@ -173,8 +180,21 @@ bool Snapshot::State::VisitNextBucket(Part& from, const Table& table, size_t& bu
   return true;
 }
 
+void Snapshot::State::VisitWholeBucket(Part& from, const Table& table, size_t& budget, bool may_reach_back) {
+  const bool needs_hashes = may_reach_back || from.mark_bytes != 0;
+  AdvanceTo(table.VisitBucket(context, position, [&](EntryRef entry) {
+    budget -= budget > 0;
+    if (needs_hashes) {
+      const uint64_t hash = HashKey(KeyOf(entry.block()), context.hash_seed);
+      if (PositionOf(hash) < position || from.IsDone(slot, hash)) return;
+    }
+    Emit(from, slot, entry);
+  }));
+}
+
 bool Snapshot::Step(size_t entry_budget) {
   State& state = *state_;
+  bool may_be_resized = true;  // since the last bucket
   while (!done()) {
     State::Part& part = state.parts[state.part];
     const size_t table_count = part.tables->tables.size();
@@ -184,7 +204,10 @@ bool Snapshot::Step(size_t entry_budget) {
       const Table& table = dropped != part.dropped.end() ? *dropped->second : part.tables->tables[state.slot];
       while (table.size() > 0 && state.position < kEndPosition) {
         if (entry_budget == 0) return true;
-        if (!state.VisitNextBucket(part, table, entry_budget)) return true;
+        if (state.takes_whole_buckets)
+          state.VisitWholeBucket(part, table, entry_budget, std::exchange(may_be_resized, false));
+        else if (!state.VisitNextBucket(part, table, entry_budget))
+          return true;
       }
       if (part.per_slot && !part.done.empty()) part.ClearMarks(state.slot);
       if (dropped != part.dropped.end()) part.dropped.erase(dropped);

@@ -46,6 +46,10 @@ class Snapshot {
   Snapshot(const Snapshot&) = delete;
   Snapshot& operator=(const Snapshot&) = delete;
 
+  // Before the first step: leaves out the other databases. The visitor must then never end a step early, which makes
+  // the walk as cheap as a scan.
+  void LimitTo(int db);
+
   // Visits about `entry_budget` entries; false when the walk is complete.
   bool Step(size_t entry_budget);
   bool done() const;

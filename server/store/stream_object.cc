@@ -61,6 +61,15 @@ uint32_t PackValue(std::string_view text, PackBuffer* out) {
 
 Stream::Stream(uint32_t seed) : blocks_(ElementTree::Use::kStream, seed) { blocks_.SetLimited(); }
 
+uint64_t Stream::EstimateCount(StreamId first, StreamId last) const {
+  if (length_ == 0 || first > last) return 0;
+  const auto rank_of = [this](StreamId id) {
+    const ElementTree::Cursor block = BlockOf(id);
+    return block.valid() ? block.rank() : 0;
+  };
+  return (rank_of(last) - rank_of(first)) * (length_ / block_count() + 1);
+}
+
 std::unique_ptr<Object> Stream::Clone() const {
   auto copy = std::make_unique<Stream>();
   copy->blocks_ = blocks_.Clone();

@@ -92,6 +92,8 @@ class Stream final : public Object {
   bool Contains(StreamId id) const;
 
   // ---- what is known without looking at every entry
+  // About how many entries lie between the two IDs.
+  uint64_t EstimateCount(StreamId first, StreamId last) const;
   // Whether an entry at or after `id` may have been deleted by XDEL. As Redis 7.2 answers both, from which groups'
   // numbers of entries read and their lags follow: what was deleted before the first entry does not count. It
   // does where groups go on reading.
