@@ -20,6 +20,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/eviction.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/offload/offloads.h"
 #include "server/execution/permissions.h"
 #include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
@@ -125,6 +126,7 @@ struct Parts : private ServerState {
   Replication replication;
   SliceScheduler scheduler;
   Migrator migrator;
+  Offloads offloads;
   Eviction eviction;
   BufferBudget buffers;
   ClientLimits client_limits;

@@ -89,6 +89,11 @@ size_t HeldRequests::Count(Reason reason) const {
   return count;
 }
 
+bool HeldRequests::WaitsFor(const Session& session, Reason reason) const {
+  const auto place = requests_.find(session.id);
+  return place != requests_.end() && place->second.queue->first.reason == reason;
+}
+
 void HeldRequests::Forget(Session& session) {
   const auto place = requests_.extract(session.id);
   if (place.empty()) return;

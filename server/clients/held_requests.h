@@ -21,16 +21,18 @@ namespace tessera {
 
 struct Obstacle {
   enum class Reason : uint8_t {
-    kPause,     // CLIENT PAUSE, a failover or a shutdown
-    kScript,    // an import of slots waits for a slow script
-    kDisk,      // a write or a sync of the AOF takes long
-    kSave,      // nodes.conf does not have this node's new role or slots yet
-    kMemory,    // the buffers exceed their budget
-    kValues,    // the disk of tiering-dir; the subject is the ID of the client
-    kMigrate,   // the subject is a key
-    kHandOver,  // the subject is the number of a slot
-    kLock,      // the subject names the request's turn among the transactions across shards
-    kClaim,     // the subject is the ID of the client that has claimed an element
+    kPause,        // CLIENT PAUSE, a failover or a shutdown
+    kScript,       // an import of slots waits for a slow script
+    kDisk,         // a write or a sync of the AOF takes long
+    kSave,         // nodes.conf does not have this node's new role or slots yet
+    kMemory,       // the buffers exceed their budget
+    kValues,       // the disk of tiering-dir; the subject is the ID of the client
+    kWorker,       // the request is a long command; the subject is the number of its job
+    kLongCommand,  // another client's job uses a key; the subject is its number
+    kMigrate,      // the subject is a key
+    kHandOver,     // the subject is the number of a slot
+    kLock,         // the subject names the request's turn among the transactions across shards
+    kClaim,        // the subject is the ID of the client that has claimed an element
   };
 
   Reason reason;
@@ -61,6 +63,7 @@ class HeldRequests {
   // Release has nothing to do.
   bool is_idle() const { return requests_.empty() && overdue_.empty(); }
   size_t Count(Obstacle::Reason reason) const;
+  bool WaitsFor(const Session& session, Obstacle::Reason reason) const;
   uint64_t retries() const { return retries_; }
 
  private:

@@ -21,6 +21,7 @@ namespace tessera {
 class ByteStream;
 struct CommandRow;
 struct Draws;
+struct OffloadJob;
 class Session;
 
 // What a session asks of the socket behind it. All calls only note the wish; the connection acts at the end of the
@@ -42,6 +43,10 @@ class SessionLink {
   virtual void Throttle(bool /*on*/) {}
   // Beyond its limit: the connection ends with this turn, and whatever is added to session.out is in vain.
   virtual bool OutputFull() { return false; }
+  // With more output than this, OutputFull is true.
+  virtual size_t OutputBytesMax() const { return SIZE_MAX; }
+  // Whether a request that is postponed is offered again after Resume.
+  virtual bool can_repeat_request() const { return false; }
   // The last `bytes` of session.out are one reply. With synchronous replication it waits until the stream is committed
   // up to `position` (execution/held_output.h).
   static constexpr uint64_t kAllChanges = UINT64_MAX;
@@ -170,6 +175,7 @@ class Session {
 
   Transaction transaction;
   Blocked blocked;
+  OffloadJob* offload = nullptr;  // of its current request, if that is a long one (execution/offload/offloads.h)
   bool is_blocked() const { return blocked.kind != BlockKind::kNone; }
 
   const CommandRow* last_command = nullptr;         // for CLIENT LIST cmd=

@@ -208,6 +208,7 @@ struct Config {
   Share maxmemory_share, container_share;
   MaxmemoryPolicy maxmemory_policy;
   int64_t query_memory_limit;  // 0: automatic
+  int64_t long_command_threshold;
   int64_t maxmemory_samples;
   int64_t maxmemory_eviction_tenacity;
   bool memory_compaction;

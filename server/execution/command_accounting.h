@@ -88,13 +88,13 @@ struct CommandOutcome {
   Services& services = context.services;
   Session& session = context.session;
   const CommandRow& row = context.row;
-  const int64_t duration_us = outcome.duration_us;
+  const int64_t duration_us = outcome.duration_us + context.offloaded_us;
   const bool is_whole = outcome.extent == Extent::kWhole;
   // An effect only repeats a part of a command that is recorded elsewhere. Its time belongs to CLUSTER TXN.
   if (services.unit.repeats_effect()) [[unlikely]]
     return;
   if (outcome.extent != Extent::kEnd && services.latency.on() && !session.is_blocked())
-    services.latency.Offer(row.has(kFast) ? "fast-command" : "command", duration_us);
+    services.latency.Offer(row.has(kFast) ? "fast-command" : "command", outcome.duration_us);
   if (outcome.extent == Extent::kPart) {
     RecordStall(context, client, duration_us);
     return AddToStatistics(services, session, row, {.usec = duration_us});
@@ -115,7 +115,7 @@ struct CommandOutcome {
   if (client.kind != SessionKind::kNormal) return;
   if (const bool is_due = services.activity.sampler.Count(1); is_due || duration_us >= RequestSampler::kSlowUs)
       [[unlikely]] {
-    if (is_whole) RecordStall(context, client, duration_us);
+    if (is_whole) RecordStall(context, client, outcome.duration_us);
     SampleCommand(context, client, context.argv, duration_us, is_due);
   }
   if (&session == &client && MayBeLarge(services.config, context.argv, outcome.reply_bytes)) [[unlikely]]

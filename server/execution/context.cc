@@ -32,7 +32,7 @@ store::Touch TouchOf(const Session& session) { return session.no_touch ? store::
 
 [[gnu::flatten]] store::EntryRef CommandContext::Find(std::string_view key) {
   const store::EntryRef entry = db().Lookup(key, {TouchOf(session), ViewerOf(session, config)});
-  ++(entry ? services.stats.keyspace_hits : services.stats.keyspace_misses);
+  ++(entry ? stats.keyspace_hits : stats.keyspace_misses);
   if (!entry) Notify('m', "keymiss", key);
   return entry;
 }
@@ -45,7 +45,7 @@ store::EntryRef CommandContext::FindUntouched(std::string_view key) {
 
 store::EntryRef CommandContext::FindToInspect(std::string_view key) {
   const store::EntryRef entry = db().Lookup(key, {store::Touch::kNo, ViewerOf(session, config)});
-  ++(entry ? services.stats.keyspace_hits : services.stats.keyspace_misses);
+  ++(entry ? stats.keyspace_hits : stats.keyspace_misses);
   return entry;
 }
 
@@ -65,8 +65,12 @@ void CommandContext::PropagateToReplicas(std::span<const std::string_view> comma
   services.unit.Propagate(session.db, command, Audience::kReplicas);
 }
 
+bool CommandContext::ReplyIsLost() const {
+  return session.link != nullptr ? session.link->OutputFull() : trial != nullptr && trial->ReplyIsLost();
+}
+
 bool CommandContext::TellsOfNewKeys() const {
-  return (services.config.notify_keyspace_events & config::kNotifyNew) != 0;
+  return (config.notify_keyspace_events & config::kNotifyNew) != 0;
 }
 
 void CommandContext::BlockOnKeys(const KeyWait& wait) {
@@ -75,16 +79,16 @@ void CommandContext::BlockOnKeys(const KeyWait& wait) {
 }
 
 void CommandContext::SignalKey(std::string_view key) {
-  if (trial == nullptr) services.blocked_keys.Signal(session.db, key);
+  trial != nullptr ? trial->OnSignal(key) : services.blocked_keys.Signal(session.db, key);
 }
 
 void CommandContext::NotifyIn(int db, char event_class, std::string_view event, std::string_view key, Argv fields) {
-  if (services.config.notify_keyspace_events != 0) [[unlikely]]
+  if (config.notify_keyspace_events != 0) [[unlikely]]
     SendEvent(*this, db, event_class, event, key, fields);
 }
 
 void CommandContext::NotifyFields(std::string_view event, std::string_view key, Argv words, size_t step) {
-  if (services.config.notify_keyspace_events == 0) [[likely]]
+  if (config.notify_keyspace_events == 0) [[likely]]
     return;
   std::vector<std::string_view> fields;
   for (size_t i = 0; i < words.size(); i += step) fields.push_back(words[i]);

@@ -37,6 +37,7 @@ struct CommandContext {
   Services& services;
   const config::Config& config = services.config;
   Trial* trial = nullptr;  // set if `keyspace` holds copies of keys
+  Stats& stats = services.stats;
 
   store::Database& db() { return keyspace.db(session.db); }
 
@@ -67,12 +68,11 @@ struct CommandContext {
 
   // What would come is not kept any more, because the client is over its output limit and about to be closed. For
   // replies of any length it may ask for; `part` counts them, and not every one is looked at.
-  bool ReplyIsLost(int64_t part) const {
-    return part % 1024 == 0 && session.link != nullptr && session.link->OutputFull();
-  }
+  bool ReplyIsLost(int64_t part) const { return part % 1024 == 0 && ReplyIsLost(); }
+  bool ReplyIsLost() const;
 
   // For the save points: what was or will be one change of a key counts as so many, maybe none.
-  void CountAs(size_t changes) { services.stats.dirty += changes - 1; }
+  void CountAs(size_t changes) { stats.dirty += changes - 1; }
 
   // The argument is a secret: neither SLOWLOG nor MONITOR shows it.
   void HideArgument(size_t index) { secrets.Add(index); }
@@ -97,9 +97,11 @@ struct CommandContext {
     kCounted,  // the command has failed by an error that was counted
   };
   Failure failure = Failure::kByReply;
+  bool is_postponed = false;  // the request is a long one, and will be offered again (offload/offloads.h)
 
   enum class Propagation { kAsChanged, kOverridden, kForced, kReplicas };
   Propagation propagation = Propagation::kAsChanged;
+  int64_t offloaded_us = 0;  // the part of its duration in which other clients were served
 
   // Whether anybody wants to hear "new". The keyspace's door tells it of keys that did not exist; commands for which
   // Redis deletes the old key and adds another (RENAME, COPY REPLACE, SINTERSTORE ...) tell it of replaced ones too.

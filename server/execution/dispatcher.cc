@@ -20,6 +20,7 @@
 #include "server/execution/commit_tracker.h"
 #include "server/execution/context.h"
 #include "server/execution/draws.h"
+#include "server/execution/offload/offloads.h"
 #include "server/execution/permissions.h"
 #include "server/execution/read_run.h"
 #include "server/execution/slice_scheduler.h"
@@ -233,6 +234,10 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
     slot_meter_.OnPropagated(stream_.command_bytes() - propagated);
   services_.stats.eventloop_commands_us += static_cast<uint64_t>(last_us_ - request.begin_us);
   session.executing = false;
+  if (session.offload != nullptr) [[unlikely]] {
+    session.asking = asking;
+    return Outcome::kPostponed;
+  }
   request.shows_data = true;
   // ASKING before MULTI is meant for the whole transaction.
   if (asking && session.transaction.open) session.asking = true;
@@ -345,9 +350,11 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
   } else {
     const bool asking = session.asking;
     session.executing = true;
+    const bool was_retrying = std::exchange(is_retrying_, true);
     unit_.Begin();
     Call(session, row, argv, wall_ms);
     unit_.End();
+    is_retrying_ = was_retrying;
     session.executing = false;
     if (session.is_blocked()) {
       session.asking = asking;
@@ -376,6 +383,7 @@ void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t
 }
 
 void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& error) {
+  services_.offloads.Forget(session);
   session.awaits_all_locks = false;
   session.draws.reset();
   // A command that cannot even be queued spoils the transaction it was meant for.
@@ -455,6 +463,8 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
     if (run != nullptr && run->MayBegin(context)) {
       replied = run->Execute(context, gates_);
       argv = context.argv;
+    } else if (session.offload != nullptr) [[unlikely]] {
+      services_.offloads.Continue(context);
     } else {
       row.handler(context);
     }
@@ -463,6 +473,8 @@ void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& 
   if (session.kind == SessionKind::kLoader) return;
 
   last_us_ = std::max(last_us_, clock_.NowUs());
+  if (context.is_postponed) [[unlikely]]
+    return;
   using Failure = CommandContext::Failure;
   Failure failure = context.failure;
   if (failure == Failure::kByReply)

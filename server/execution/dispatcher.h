@@ -56,6 +56,7 @@ class Dispatcher {
   // answered, or it is blocked again.
   void Retry(Session& session, const CommandRow& row, const CommandRow* parent, std::span<const std::string_view> argv,
              int64_t wall_ms, bool muted);
+  bool is_retrying() const { return is_retrying_; }
   Gatekeeper& gates() { return gates_; }
   SlotMeter& slot_meter() { return slot_meter_; }
   // Clients are paused, or its keys are being migrated: it must wait.
@@ -148,7 +149,7 @@ class Dispatcher {
   SlotMeter slot_meter_{services_.key_usage, unit_};
   std::vector<Failure> failed_in_transaction_;
   Error refusal_;  // from the gates; a member, so that requests which pass need not make one
-  bool asked_ = false;
+  bool asked_ = false, is_retrying_ = false;
   ThriftyClock clock_;
   int64_t last_us_ = 0;
   int64_t http_said_us_ = 0;  // when an HTTP client was last logged

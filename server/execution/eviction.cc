@@ -9,6 +9,7 @@
 #include "server/clients/pubsub.h"
 #include "server/config/config.h"
 #include "server/execution/commit_tracker.h"
+#include "server/execution/offload/offloads.h"
 #include "server/execution/server_state.h"
 #include "server/execution/tracking.h"
 #include "server/memory/compaction.h"
@@ -73,19 +74,23 @@ size_t Eviction::BeingFreed() const {
   return (meter_.misses_other_threads() ? lazy_free_.handed_bytes() : measured_handed_) - measured_freed_;
 }
 
-// A snapshot cannot know how much of a cloned value it still shares with the key. Its cost therefore shows as memory
-// that the keyspace does not account for, and that was not there before the snapshot began.
-size_t Eviction::EstimateSnapshots(size_t with_data) {
+// A snapshot or a long command cannot know how much of a cloned value it still shares with the key. Its cost therefore
+// shows as memory that the keyspace does not account for, and that was not there before it began.
+Eviction::Unexplained Eviction::DivideUnexplained(size_t with_data) {
   const store::Keyspace& keyspace = services_.keyspace;
   const auto unexplained = static_cast<int64_t>(with_data - keyspace.entry_bytes() - keyspace.heap_bytes());
-  if (!keyspace.has_snapshots()) {
+  const size_t commands_max = *services_.offloads.memory_bound();
+  if (!keyspace.has_snapshots() && commands_max == 0) {
     unexplained_at_rest_ = unexplained;
-    return 0;
+    return {};
   }
   constexpr size_t kEncoderBytes = 256 << 10;
   const auto [copies, values] = keyspace.held_by_snapshots();
   const size_t most = (copies + values) / 2 * 3 + kEncoderBytes;  // the allocator rounds up
-  return std::clamp(static_cast<size_t>(std::max<int64_t>(unexplained - unexplained_at_rest_, 0)), copies, most);
+  const size_t growth = std::max(static_cast<size_t>(std::max<int64_t>(unexplained - unexplained_at_rest_, 0)), copies);
+  // The commands come first, because a snapshot is dropped for its share.
+  const size_t of_commands = std::min(growth - copies, commands_max);
+  return {.snapshots = std::min(growth - of_commands, most), .long_commands = of_commands};
 }
 
 // A value on disk counts too, because one from the memory can take its place.
@@ -113,9 +118,11 @@ void Eviction::Measure(int64_t now_us) {
 Eviction::Usage Eviction::DivideUsedMemory() {
   const size_t used = meter_.Estimate(), not_counted = NotCounted();
   const size_t rest = used - not_counted - BeingFreed();  // these are estimates, so it may wrap around
-  const size_t snapshots = EstimateSnapshots(rest);
-  const auto data = static_cast<int64_t>(rest - snapshots - services_.keyspace.doomed_bytes());
-  return {.data = static_cast<size_t>(std::max<int64_t>(data, 0)), .snapshots = snapshots, .other = not_counted};
+  const auto [snapshots, long_commands] = DivideUnexplained(rest);
+  const auto data = static_cast<int64_t>(rest - snapshots - long_commands - services_.keyspace.doomed_bytes());
+  return {.data = static_cast<size_t>(std::max<int64_t>(data, 0)),
+          .snapshots = snapshots,
+          .other = not_counted + long_commands};
 }
 
 size_t Eviction::Excess(size_t more) {

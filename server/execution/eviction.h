@@ -114,7 +114,10 @@ class Eviction {
   bool OnlyVolatile() const;
   int64_t TimeLimitUs() const;
   size_t BeingFreed() const;
-  size_t EstimateSnapshots(size_t with_data);
+  struct Unexplained {
+    size_t snapshots = 0, long_commands = 0;
+  };
+  Unexplained DivideUnexplained(size_t with_data);
   // Keys and values, by the keyspace's own account.
   size_t Data() const;
   bool IsRelieved(size_t excess);
@@ -136,7 +139,7 @@ class Eviction {
   int64_t measured_us_ = 0;
   uint64_t measured_freed_ = 0;  // LazyFree's figures then
   uint64_t measured_handed_ = 0;
-  int64_t unexplained_at_rest_ = 0;  // see EstimateSnapshots
+  int64_t unexplained_at_rest_ = 0;  // see DivideUnexplained
   int next_db_ = 0;                  // the random policies take turns
   int64_t exceeded_since_us_ = 0;
   int64_t exceeded_total_us_ = 0;

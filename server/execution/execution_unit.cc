@@ -11,6 +11,8 @@ constexpr size_t kPendingBytesKept = 64 << 10;
 
 }  // namespace
 
+bool ExecutionUnit::has_audience() const { return stream_.active(); }
+
 void ExecutionUnit::Propagate(int db, std::span<const std::string_view> command, Audience audience) {
   if (!stream_.active()) return;
   if (!to_file_ || !to_replicas_) [[unlikely]] {

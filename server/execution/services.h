@@ -46,6 +46,7 @@ class Lifecycle;
 class MemoryMeter;
 class Migrator;
 class Monitors;
+class Offloads;
 class PeerClient;
 class Permissions;
 class PubSub;
@@ -80,7 +81,8 @@ struct Services {
   Clients& clients;                 // who is connected; pause
   Blocking& blocking;               // commands that finish later
   BlockedKeys& blocked_keys;        // and of those the ones that wait for keys
-  SliceScheduler& scheduler;        // long commands
+  SliceScheduler& scheduler;        // work in slices
+  Offloads& offloads;               // long commands on workers
   ReplyBarrier& barrier;            // replies that wait for the disk, the lease or replicas
   CommitTracker& commits;           // synchronous replication, and appendfsync always
   Watches& watches;                 // WATCH

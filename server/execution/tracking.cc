@@ -108,6 +108,12 @@ void Tracking::OnRead(const Session& session, const CommandRow& row, std::span<c
   }
 }
 
+void Tracking::OnOutdatedRead(Session& session, std::string_view key) {
+  const auto is_prefix = [key](const std::string& prefix) { return key.starts_with(prefix); };
+  if (IsRemembered(*session.tracking) || std::ranges::any_of(session.tracking->prefixes, is_prefix))
+    Send(session, "*1\r\n" + Bulk(key));
+}
+
 // All of them stand, in order, between the shortest and the key itself, but so may others: each step goes back to the
 // last name that is not behind what is left of the key, and leaves of the key what the two have in common.
 template <typename Visit>

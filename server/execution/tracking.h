@@ -49,6 +49,8 @@ class Tracking final : private store::ChangeObserver {
   void Stop(Session& session);
   // A client that tracks has executed a command that reads.
   void OnRead(const Session& session, const CommandRow& row, std::span<const std::string_view> argv);
+  // The key has changed since the running command read it. The invalidation follows the reply.
+  void OnOutdatedRead(Session& session, std::string_view key);
   void EndOfTurn();
   // Sends an invalidation to a client that tracks, or to the one that it redirects to. `keys` is a RESP array, or null
   // for all keys.

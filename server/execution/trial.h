@@ -1,5 +1,6 @@
 // A command with keys of several slots may run on copies of its keys (proxy/cross_slot/). Such a trial must
 // leave no trace on this node. It collects what the command does, so that the owners of the keys can repeat it.
+// A long command runs on copies too (offload/cloned_run.h).
 #pragma once
 
 #include <span>
@@ -19,9 +20,14 @@ class Trial {
 
   virtual void OnPropagate(int db, Argv command) = 0;
   virtual void OnEvent(int db, char event_class, std::string_view event, std::string_view key, Argv fields) = 0;
+  virtual void OnSignal(std::string_view /*key*/) {}
   virtual void OnBlock(const KeyWait& /*wait*/) {}
   // The command reads a key that it does not name.
   virtual void OnOtherKey(int db, std::string_view key) = 0;
+
+  virtual bool is_on_worker() const { return false; }
+  virtual bool IsAbandoned() const { return false; }
+  virtual bool ReplyIsLost() const { return false; }
 
   class Script;
   // Null if the trial runs no scripts.

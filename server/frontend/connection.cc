@@ -17,6 +17,7 @@
 #include "server/config/config.h"
 #include "server/execution/buffer_budget.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/offload/offloads.h"
 #include "server/frontend/frontend.h"
 #include "server/proxy/proxy.h"
 #include "server/records/log.h"
@@ -98,6 +99,7 @@ void Connection::PostRead() {
 // The rest of a long pipeline then waits in the client instead of in this server's memory.
 [[gnu::noinline]] bool Connection::MustPauseInput() const {
   const BufferBudget& buffers = frontend_.services().buffers;
+  if (session_.offload != nullptr) return true;
   if (session_.blocked.kind == BlockKind::kPaused) return buffers.is_on();
   return reads_slowly_ && buffers.pauses_pipelines();
 }
@@ -166,6 +168,7 @@ void Connection::OnReadable() {
   if (input.received == 0) return OnEndOfInput();
   if (input.received < 0) {
     if (input.error == EAGAIN || input.error == EINTR) return;
+    if (session_.offload != nullptr) frontend_.services().offloads.OnEndOfInput(session_, /*reads_replies=*/false);
     if (HasDelayedRequests()) return OnEndOfInput();
     return CloseNow(std::strerror(input.error));
   }
@@ -192,6 +195,7 @@ void Connection::AfterProcessing() {
   if (!input_ended_) return;
   // Redis completes these commands, and the requests after them, before it sees the end of the input.
   if (session_.blocked.kind == BlockKind::kFreeing || session_.blocked.kind == BlockKind::kExternal) return;
+  if (session_.offload != nullptr) frontend_.services().offloads.OnEndOfInput(session_, /*reads_replies=*/true);
   if (IsHeldBackInternally()) return;
   if (proxy_ != nullptr) {
     if (proxy_->IsInBlockingCommand()) proxy_->Close();
@@ -209,9 +213,10 @@ void Connection::AfterProcessing() {
   CloseAfterReply();
 }
 
-// By tiering-dir, a lock, a migration or a failover. After the longer waits, a blocking command would pop an element
-// for nobody.
+// By a long command, tiering-dir, a lock, a migration or a failover. After the longer waits, a blocking command would
+// pop an element for nobody.
 bool Connection::IsHeldBackInternally() const {
+  if (session_.offload != nullptr) return true;
   const ValueWaits* waits = frontend_.services().value_waits;
   if (session_.kind == SessionKind::kNormal && waits != nullptr && waits->IsWaiting(session_)) return true;
   return session_.kind == SessionKind::kNormal && session_.blocked.kind == BlockKind::kPaused &&

@@ -74,6 +74,8 @@ class Connection final : public SessionLink,
   void Resume() override;
   void Throttle(bool on) override;
   bool OutputFull() override;
+  size_t OutputBytesMax() const override;
+  bool can_repeat_request() const override { return true; }
   void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
   size_t BytesInFlight() const override;

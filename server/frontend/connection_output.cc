@@ -150,12 +150,16 @@ void Connection::EndFlush(Sending& sending) {
   }
 }
 
+size_t Connection::OutputBytesMax() const {
+  const auto hard_bytes = static_cast<size_t>(LimitOf(session_, frontend_.services().config).hard_bytes);
+  return hard_bytes != 0 ? hard_bytes + kOutputNotCounted : SIZE_MAX;
+}
+
 // Called while commands run, when the connection cannot be closed yet.
 bool Connection::OutputFull() {
   const size_t bytes = session_.out.size() + session_.pushes.size();
   if (bytes <= kOutputNotCounted || output_full_) return output_full_;
-  const int64_t hard_bytes = LimitOf(session_, frontend_.services().config).hard_bytes;
-  output_full_ = hard_bytes != 0 && bytes - kOutputNotCounted > static_cast<size_t>(hard_bytes);
+  output_full_ = bytes > OutputBytesMax();
   if (output_full_) frontend_.ScheduleFlush(*this);
   return output_full_ || frontend_.services().buffers.WillDrop(session_);
 }

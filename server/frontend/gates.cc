@@ -20,6 +20,7 @@
 #include "server/execution/commit_tracker.h"
 #include "server/execution/eviction.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/offload/offloads.h"
 #include "server/execution/permissions.h"
 #include "server/execution/value_waits.h"
 #include "server/memory/tiering/tiering.h"
@@ -137,6 +138,8 @@ bool MayWriteOtherDatabase(const Session& session, const RequestFlags& flags) {
   if (services_.durability.delays_writes() && RunsWrite(session, row, argv)) [[unlikely]]
     return Hold(session, Obstacle::Reason::kDisk, now_us);
   if (IsPaused(session, row, argv, now_us / 1000)) return HoldForPause(session, now_us);
+  if (services_.offloads.is_busy() && WaitsForLongCommand(session, row, argv, now_us)) [[unlikely]]
+    return Verdict::kHoldBack;
   if (services_.buffers.is_on() && services_.buffers.MayDelay() && WaitsForMemory(session, row, argv)) [[unlikely]]
     return Hold(session, Obstacle::Reason::kMemory, now_us);
   // This comes last, because the other gates may move values to the disk.
@@ -315,8 +318,15 @@ bool Gates::AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv
   return flags.has(kWrite) && (flags.is_transaction || !session.transaction.open);
 }
 
+[[gnu::noinline]] bool Gates::WaitsForLongCommand(Session& session, const CommandRow& row, Argv argv, int64_t now_us) {
+  if (session.kind != SessionKind::kNormal || session.via_proxy_port) return false;
+  std::optional<Obstacle> obstacle = services_.offloads.ObstacleTo(session, footprints_.Of(session, row, argv));
+  return obstacle && services_.clients.held().Hold(session, *std::move(obstacle), now_us);
+}
+
 [[gnu::noinline]] bool Gates::WaitsForMemory(const Session& session, const CommandRow& row, Argv argv) {
   if (session.kind != SessionKind::kNormal || session.via_proxy_port || row.has(kWhilePaused)) return false;
+  if (Offloads::HasStarted(session)) return false;  // it has its memory already
   return services_.buffers.Delays(footprints_.Of(session, row, argv));
 }
 

@@ -48,6 +48,7 @@ class Gates final : public Gatekeeper {
   Verdict HoldForPause(Session& session, int64_t now_us);
   Verdict Hold(Session& session, Obstacle::Reason reason, int64_t now_us);
   bool RunsWrite(const Session& session, const CommandRow& row, Argv argv) const;
+  bool WaitsForLongCommand(Session& session, const CommandRow& row, Argv argv, int64_t now_us);
   bool WaitsForMemory(const Session& session, const CommandRow& row, Argv argv);
   Verdict JudgeUnsaved(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal);
   bool IsPaused(const Session& session, const CommandRow& row, Argv argv, int64_t now_ms) const;

@@ -2,6 +2,7 @@
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
+#include "server/execution/offload/offloads.h"
 #include "server/memory/compaction.h"
 #include "server/metrics/metrics_rows.h"
 
@@ -277,6 +278,18 @@ constexpr MetricRow kStats[] = {
      kCounter,
      Count<&Stats::buffer_waits>,
      {"buffer_waits_total", "Times that requests had to wait because the buffers exceeded their budget."}},
+    {"long_commands",
+     kCounter,
+     Count<&Stats::long_commands>,
+     {"long_commands_total", "Commands above long-command-threshold that ran while other clients were served."}},
+    {"long_command_restarts",
+     kCounter,
+     Count<&Stats::long_command_restarts>,
+     {"long_command_restarts_total", "Times that a long command started again, mostly because its keys had changed."}},
+    {"long_commands_in_progress",
+     kGauge,
+     [](Source s) { return Uint(s.services.offloads.size()); },
+     {"long_commands_in_progress", "Long commands that run or wait for their turn."}},
     {"dropped_snapshots",
      kCounter,
      Count<&Stats::dropped_snapshots>,

@@ -20,6 +20,7 @@
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/offload/offloads.h"
 #include "server/proxy/forwarding.h"
 #include "server/proxy/inbound_links.h"
 #include "server/proxy/proxy.h"
@@ -98,7 +99,8 @@ void ForwardedSession::Run(ReadBuffers& buffers) {
   if (!session_.out.empty()) HasOutput();
   if (is_open() || scheduled_) return;
   // The client has gone. As on a direct connection, the requests that it has sent are executed unless they must wait.
-  if (AwaitsValues()) return;
+  if (session_.offload != nullptr) services_.offloads.OnEndOfInput(session_, /*reads_replies=*/false);
+  if (AwaitsThisNode()) return;
   if (session_.is_blocked() || session_.out.size() < kWindowBytes) return End(Frame::kClose);
   Resume();
 }
@@ -122,7 +124,9 @@ size_t ForwardedSession::ExecuteInput(ReadBuffers& buffers) {
   return result.used;
 }
 
-bool ForwardedSession::AwaitsValues() const {
+bool ForwardedSession::AwaitsThisNode() const {
+  if (session_.offload != nullptr || services_.clients.held().WaitsFor(session_, Obstacle::Reason::kLongCommand))
+    return true;
   return services_.value_waits != nullptr && services_.value_waits->IsWaiting(session_);
 }
 
@@ -284,7 +288,7 @@ void ForwardedSession::LimitWaitForLock() {
 [[gnu::noinline]] bool ForwardedSession::RefusePausedStep() {
   const bool is_step = (conditions_ && conditions_->lock) ||
                        services_.cluster->transactions().participant().HeldLock(transaction_id_) != nullptr;
-  if (!is_step || AwaitsValues()) return false;
+  if (!is_step || AwaitsThisNode()) return false;
   services_.clients.held().Forget(session_);
   session_.blocked = {};
   AbandonTransaction();
@@ -314,6 +318,7 @@ void ForwardedSession::AbandonTransaction() {
 
 // The watches stay, because a skipped EXEC is sent again.
 void ForwardedSession::Refuse(std::string_view error) {
+  services_.offloads.Forget(session_);
   Transaction& transaction = session_.transaction;
   transaction.commands.clear();
   transaction.bytes = 0;
@@ -535,13 +540,17 @@ void ForwardedSession::CheckHeldOutput() {
   if (failure.replaced != 0) Resume();
 }
 
-bool ForwardedSession::OutputFull() {
-  // The entry node applies the limit to all that has arrived there.
-  if (output_full_ || session_.out.size() <= kWindowBytes) return output_full_;
+// The entry node applies the limit to all that has arrived there.
+size_t ForwardedSession::OutputBytesMax() const {
   const config::Config& config = services_.config;
   const auto configured = static_cast<size_t>(config.client_output_buffer_limit[config::kClientNormal].hard_bytes);
-  output_full_ = session_.out.size() > BufferLimit(config.proto_max_bulk_len) ||
-                 (has_user_ && configured != 0 && session_.out.size() - kWindowBytes > configured);
+  const size_t bytes_max = std::max<size_t>(BufferLimit(config.proto_max_bulk_len), kWindowBytes);
+  return has_user_ && configured != 0 ? std::min(bytes_max, configured + kWindowBytes) : bytes_max;
+}
+
+bool ForwardedSession::OutputFull() {
+  if (output_full_ || session_.out.size() <= kWindowBytes) return output_full_;
+  output_full_ = session_.out.size() > OutputBytesMax();
   if (output_full_) Resume();
   return output_full_;
 }
@@ -558,7 +567,7 @@ void ForwardedSession::OnSignal(Frame frame) {
   }
 }
 
-void ForwardedSession::OnClosed(Frame how) { session_.is_blocked() ? End(how) : Resume(); }
+void ForwardedSession::OnClosed(Frame how) { session_.is_blocked() && !AwaitsThisNode() ? End(how) : Resume(); }
 
 bool ForwardedSession::IsSettled() const {
   if (delegate_ != nullptr && delegate_->is_running()) return false;

@@ -64,7 +64,7 @@ class ForwardedSession final : public SessionLink,
   };
 
   bool MayRun() const;
-  bool AwaitsValues() const;  // from tiering-dir
+  bool AwaitsThisNode() const;  // for a long command, or for values from tiering-dir
   size_t ExecuteInput(ReadBuffers& buffers);
   // Returns false if the request is postponed.
   bool Execute(Argv argv, ReadRun* run);
@@ -108,6 +108,8 @@ class ForwardedSession final : public SessionLink,
   void Resume() override;
   void Throttle(bool on) override;
   bool OutputFull() override;
+  size_t OutputBytesMax() const override;
+  bool can_repeat_request() const override { return true; }
   void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
 

@@ -9,6 +9,7 @@
 #include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/transaction_shell.h"
+#include "server/execution/offload/offloads.h"
 #include "server/execution/services.h"
 #include "server/execution/tracking.h"
 
@@ -25,6 +26,7 @@ inline void EndSubscriptions(Services& services, Session& session) {
 
 inline void EndSession(Services& services, Session& session) {
   EndSubscriptions(services, session);
+  services.offloads.Forget(session);
   services.clients.Remove(session);
   services.client_limits.Forget(session);
   if (services.cluster != nullptr) services.cluster->transactions().EndPause(session);

@@ -37,6 +37,11 @@ void Workers::Run(std::function<bool()> step, std::function<void()> done) {
   wake_.notify_one();
 }
 
+bool Workers::CanRunAside() {
+  if (threads_.empty() && count() > 0) StartThread();
+  return !threads_.empty();
+}
+
 void Workers::Release(std::shared_ptr<const void> object) {
   if (count() > 0) Run([object = std::move(object)] { return false; });
 }

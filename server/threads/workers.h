@@ -1,7 +1,7 @@
 // Threads for work that takes long and needs nothing of the event loop. They start when they are first needed, sleep
 // while there is no job, and have a lower priority than the loop. The loop should therefore never wait for them.
 //
-// Owned by SliceScheduler. All functions are for the loop's thread.
+// SliceScheduler and Offloads own one pool each. All functions are for the loop's thread.
 #pragma once
 
 #include <condition_variable>
@@ -28,6 +28,8 @@ class Workers {
   // How many jobs may run at once. If it is 0, the caller does its work on the loop instead.
   size_t count() const { return count_ ? count_() : 0; }
   uint64_t jobs_started() const { return jobs_started_; }
+  // Starts the first thread. If the system refuses that, Run works on the loop.
+  bool CanRunAside();
 
   // Calls `step` on a worker until it returns false, and destroys it there. Other jobs run between the calls. Then
   // calls `done` on the loop, between commands, and destroys it there.
