@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "server/execution/context.h"
+#include "server/execution/offload/work.h"
 
 namespace tessera {
 
@@ -90,6 +91,12 @@ bool ReadDatabase(CommandContext& ctx, std::string_view text, int& db);
 
 // `count` different numbers below `size`, count <= size, in no particular order: random members of a value.
 std::vector<uint64_t> ChooseIndexes(store::Keyspace& keyspace, uint64_t size, uint64_t count);
+
+// With a negative count, the elements may repeat.
+inline uint64_t WorkOfRandomElements(const store::Object& value, int64_t count) {
+  const auto wanted = static_cast<uint64_t>(count < 0 ? -count : count);
+  return kHeavyWork * (count < 0 ? WorkOfDraws(value, wanted) : WorkOf(value, wanted));
+}
 
 // For a value that the command does not name as a key. Replies and returns false if tiering-dir cannot deliver it.
 bool CheckReadable(CommandContext& ctx, store::EntryRef entry);

@@ -6,6 +6,7 @@
 
 #include "protocol/glob.h"
 #include "server/commands/data.h"
+#include "server/execution/offload/work.h"
 
 namespace tessera {
 
@@ -40,7 +41,8 @@ inline constexpr int kPositionBitsLeftOut = 16;
 // `step(position)` visits some elements, writes those that match, adds to `found` and returns the next position.
 // Steps until about scan.count elements were looked at.
 template <typename Step>
-void ReplyElementScan(CommandContext& ctx, const ElementScan& scan, Step step) {
+void ReplyElementScan(CommandContext& ctx, const store::Object& value, const ElementScan& scan, Step step) {
+  if (Offloaded(ctx, WorkOf(value, static_cast<uint64_t>(scan.count)))) return;
   ctx.reply.Array(2);
   const auto mark = ctx.reply.Defer();
   uint64_t position = scan.cursor << kPositionBitsLeftOut;

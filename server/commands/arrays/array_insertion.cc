@@ -39,12 +39,16 @@ void ArInsert(CommandContext& ctx) {
   ReplyIndex(ctx, next + values.size() - 1);
 }
 
+bool NeedsResize(const Array& array, uint64_t size) {
+  const uint64_t length = array.length();
+  const bool grows = length < size && array.next_insert > 0 && array.next_insert < length;
+  return length > size || grows;
+}
+
 // A ring of another size begins with its youngest values, oldest first; where one is missing, those before are given
 // up. A ring that has not come round yet only grows.
 void ResizeRing(Array& array, uint64_t size) {
   const uint64_t length = array.length();
-  const bool grows = length < size && array.next_insert > 0 && array.next_insert < length;
-  if (length <= size && !grows) return;
   std::vector<std::string> kept;
   // A place beyond the end is meant to have come round.
   const uint64_t next = array.next_insert == 0 ? length : (array.next_insert - 1) % length + 1;
@@ -67,8 +71,10 @@ void ArRing(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1];
   const EntryRef entry = ctx.FindForWrite(key);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
+  const bool resizes = entry && NeedsResize(*ValueOf<Array>(entry), size);
+  if (resizes && Offloaded(ctx, kHeavyWork * WorkOf(*ValueOf<Array>(entry)))) return;
   Edit<Array> array(ctx, key, entry);
-  ResizeRing(*array, size);
+  if (resizes) ResizeRing(*array, size);
   const Argv values = ctx.argv.subspan(3);
   uint64_t index = 0;
   for (const std::string_view value : values) {
@@ -117,6 +123,7 @@ void ArLastItems(CommandContext& ctx) {
   // Gaps count, including one between the last value and the place of the next insertion.
   const uint64_t positions = std::min(static_cast<uint64_t>(*count), std::max(array.length(), array.next_insert));
   if (positions > array.size() + kArrayRangeMax) return ctx.reply.Error(kArrayRangeTooLong);
+  if (Offloaded(ctx, kHeavyWork * WorkOfDraws(array, positions))) return;
   std::vector<uint64_t> indexes;
   VisitLastInserted(array, array.next_insert, positions, [&](uint64_t index) {
     indexes.push_back(index);

@@ -151,6 +151,7 @@ void ArGrep(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   if (!entry) return ctx.reply.Array(0);
+  if (Offloaded(ctx, WorkOfIndexes(*ValueOf<Array>(entry), from, to))) return;
   const auto begin = ctx.reply.Defer();
   int64_t told = 0;
   for (Array::Reader at(*ValueOf<Array>(entry), from, to);
@@ -228,6 +229,7 @@ void ArOp(CommandContext& ctx) {
   }
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
+  if (entry && Offloaded(ctx, WorkOfIndexes(*ValueOf<Array>(entry), from, to))) return;
   const Array nothing;
   const Array::Reader at(entry ? *ValueOf<Array>(entry) : nothing, from, to);
   const auto reply_number = [&](long double (*join)(long double, long double)) {

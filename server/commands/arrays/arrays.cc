@@ -84,6 +84,7 @@ void ArGetRange(CommandContext& ctx) {
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   const uint64_t distance = from < to ? to - from : from - to;
   if (distance >= kArrayRangeMax) return ctx.reply.Error(kArrayRangeTooLong);
+  if (Offloaded(ctx, distance * sizeof(uint64_t) + (entry ? WorkOf(*ValueOf<Array>(entry), distance) : 0))) return;
   ctx.reply.Array(static_cast<int64_t>(distance + 1));
   uint64_t told = 0;
   const auto reply_holes_up_to = [&](uint64_t place) {
@@ -111,6 +112,7 @@ void ArScan(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   if (!entry) return ctx.reply.Array(0);
+  if (Offloaded(ctx, WorkOfIndexes(*ValueOf<Array>(entry), from, to, limit))) return;
   const auto begin = ctx.reply.Defer();
   int64_t told = 0;
   for (Array::Reader at(*ValueOf<Array>(entry), from, to);
@@ -137,6 +139,7 @@ void ArInfo(CommandContext& ctx) {
   if (!entry) return ctx.reply.Error(kNoSuchKey);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   const Array& array = *ValueOf<Array>(entry);
+  if (full && Offloaded(ctx, array.block_count() * kWorkPerElement)) return;
   const auto figure = [&ctx](std::string_view name, uint64_t value) {
     ctx.reply.Bulk(name);
     ReplyIndex(ctx, value);
@@ -203,6 +206,9 @@ void Delete(CommandContext& ctx, const std::vector<std::pair<uint64_t, uint64_t>
   const EntryRef entry = ctx.FindForWrite(key);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   if (!entry) return ctx.reply.Integer(0);
+  uint64_t work = 0;
+  for (const auto& [from, to] : ranges) work += WorkOfIndexes(*ValueOf<Array>(entry), from, to) / kHeavyWork;
+  if (Offloaded(ctx, work)) return;
   Edit<Array> array(ctx, key, entry);
   uint64_t gone = 0;
   for (const auto& [from, to] : ranges) gone += array->EraseRange(std::min(from, to), std::max(from, to));

@@ -47,4 +47,9 @@ constexpr CommandRow ArrayCommand(std::string_view name, int arity, uint64_t fla
           .args = args};
 }
 
+// For at most `count` values between two indexes, in either order.
+inline uint64_t WorkOfIndexes(const store::Array& array, uint64_t from, uint64_t to, uint64_t count = UINT64_MAX) {
+  return WorkOf(array, std::min(count, from < to ? to - from : from - to));
+}
+
 }  // namespace tessera

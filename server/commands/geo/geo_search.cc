@@ -190,21 +190,31 @@ std::string Contradiction(const CommandContext& ctx, const Query& query) {
   return {};
 }
 
-std::vector<Hit> Collect(const Query& query) {
-  std::vector<Hit> hits;
+uint64_t WorkOfSearch(const Query& query, const auto& spans) {
+  uint64_t candidates = 0;
+  for (const ScoreSpan& span : spans)
+    candidates += query.set->InScores({.min = static_cast<double>(span.first), .max = static_cast<double>(span.end)}).count();
+  return kHeavyWork * WorkOf(*query.set, candidates) + candidates * query.shape.vertices.size();
+}
+
+// Returns false if the search has turned out to be long, and was offloaded.
+bool Collect(CommandContext& ctx, const Query& query, std::vector<Hit>& hits) {
   const ShapeTest shape(query.shape);
   const uint64_t enough = query.any ? static_cast<uint64_t>(query.count) : 0;
-  for (const ScoreSpan& span : CoverShape(query.shape)) {
+  const auto spans = CoverShape(query.shape);
+  uint64_t probes_left = ElementsToProbe(ctx) / (2 * kHeavyWork + query.shape.vertices.size() / kWorkPerElement);
+  for (const ScoreSpan& span : spans) {
     const auto end = static_cast<double>(span.end);
     for (auto at = query.set->FromScore(static_cast<double>(span.first)); at.valid(); at.Next()) {
       Hit hit{.member = SortedSet::MemberOf(at.element()), .score = SortedSet::ScoreOf(at.element())};
       if (hit.score >= end) break;
-      if (enough != 0 && hits.size() >= enough) return hits;
+      if (enough != 0 && hits.size() >= enough) return true;
+      if (probes_left-- == 0 && Offloaded(ctx, WorkOfSearch(query, spans))) return false;
       hit.point = DecodeScore(hit.score);
       if (shape.Contains(hit.point, hit.distance_meters)) hits.push_back(hit);
     }
   }
-  return hits;
+  return true;
 }
 
 void ReplyHits(CommandContext& ctx, const Query& query, const std::vector<Hit>& hits) {
@@ -246,7 +256,7 @@ void Search(CommandContext& ctx, Variant variant, Storing storing) {
 
   std::vector<Hit> hits;
   if (query.set != nullptr) {
-    hits = Collect(query);
+    if (!Collect(ctx, query, hits)) return;
     // The nearest are meant, unless any will do.
     if (query.count != 0 && query.sorting == Sorting::kNo && !query.any) query.sorting = Sorting::kNearestFirst;
     if (query.sorting != Sorting::kNo) {

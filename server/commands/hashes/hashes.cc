@@ -46,6 +46,7 @@ void SetFields(CommandContext& ctx, bool counts) {
   int64_t added = 0;
   for (size_t i = 0; i < pairs.size(); i += 2) {
     added += hash->Set(pairs[i], pairs[i + 1], limits) == Hash::SetResult::kAdded;
+    KeepAliveAt(ctx, i / 2);
   }
   if (!hash.Commit(pairs.size() / 2)) return;
   ctx.NotifyFields("hset", key, pairs, 2);
@@ -69,8 +70,8 @@ void HDel(CommandContext& ctx) {
   if (!entry) return ctx.reply.Integer(0);
   Edit<Hash> hash(ctx, key, entry);
   boost::container::small_vector<std::string_view, 16> deleted;
-  for (std::string_view field : ctx.argv.subspan(2))
-    if (hash->Erase(field)) deleted.push_back(field);
+  for (size_t i = 2; i < ctx.argv.size(); KeepAliveAt(ctx, i++))
+    if (hash->Erase(ctx.argv[i])) deleted.push_back(ctx.argv[i]);
   if (!hash.Commit(deleted.size())) return;
   if (!deleted.empty()) ctx.NotifyFields("hdel", key, {deleted.data(), deleted.size()});
   if (hash.removed()) ctx.Notify('g', "del", key);
@@ -86,6 +87,7 @@ void HLen(CommandContext& ctx) {
 void HGetAll(CommandContext& ctx) {
   const HashView view(ctx, ctx.argv[1]);
   if (!view.ok()) return;
+  if (view.size() != 0 && Offloaded(ctx, WorkOf(view.hash()))) return;
   ctx.reply.Map(static_cast<int64_t>(view.size()));
   view.ForEach([&ctx](const uint8_t* element) {
     IntScratch scratch;
@@ -111,7 +113,7 @@ void HMGet(CommandContext& ctx) {
   if (!view.ok()) return;
   const Argv fields = ctx.argv.subspan(2);
   ctx.reply.Array(static_cast<int64_t>(fields.size()));
-  for (std::string_view field : fields) ReplyField(ctx, view, field);
+  for (size_t i = 0; i < fields.size(); KeepAliveAt(ctx, i++)) ReplyField(ctx, view, fields[i]);
 }
 
 void HExists(CommandContext& ctx) {
@@ -185,6 +187,7 @@ enum class Wanted : uint8_t { kFields, kValues };
 void ReplyAll(CommandContext& ctx, Wanted wanted) {
   const HashView view(ctx, ctx.argv[1]);
   if (!view.ok()) return;
+  if (view.size() != 0 && Offloaded(ctx, WorkOf(view.hash()))) return;
   ctx.reply.Array(static_cast<int64_t>(view.size()));
   view.ForEach([&](const uint8_t* element) {
     IntScratch scratch;
@@ -203,7 +206,7 @@ void HScan(CommandContext& ctx) {
   if (view.size() == 0) return ReplyEmptyScan(ctx);
   ElementScan scan{.cursor = *cursor};
   if (!ReadElementScan(ctx, scan, "NOVALUES")) return;
-  ReplyElementScan(ctx, scan, [&](uint64_t position, int64_t& looked_at, int64_t& found) {
+  ReplyElementScan(ctx, view.hash(), scan, [&](uint64_t position, int64_t& looked_at, int64_t& found) {
     return view.hash().elements().ScanLeaf(position, [&](const uint8_t* element) {
       ++looked_at;
       if (!view.Shows(element)) return;
@@ -261,6 +264,7 @@ void HRandField(CommandContext& ctx) {
     return shown[ctx.keyspace.RandomBelow(size)];
   };
   if (one) return tell(any());
+  if (Offloaded(ctx, WorkOfRandomElements(view.hash(), count))) return;
   const uint64_t told = count < 0 ? static_cast<uint64_t>(-count) : std::min(static_cast<uint64_t>(count), size);
   ctx.reply.Array(static_cast<int64_t>(with_values && ctx.reply.version() == 2 ? 2 * told : told));
   if (count < 0) {

@@ -110,6 +110,7 @@ uint64_t ScanInSlot(CommandContext& ctx, uint16_t slot, uint64_t start, const Sc
   do {
     exact = db.ScanSlot(slot, exact, static_cast<size_t>(std::max<int64_t>(left, 1)), [&](store::EntryRef entry) {
       --left;
+      KeepAliveAt(ctx, static_cast<size_t>(options.count - left));
       if (!Matches(entry, options)) return;
       db.IsExpired(entry) ? void(expired.emplace_back(entry.key())) : keys.push_back(entry.key());
     });
@@ -188,7 +189,9 @@ void AnswerPart(CommandContext& ctx) {
 
   store::Database& db = ctx.db();
   std::vector<std::string_view> names;
+  size_t visited = 0;
   const store::EntryVisitor visit = [&](store::EntryRef entry) {
+    KeepAliveAt(ctx, visited++);
     if (Matches(entry, options) && !db.IsExpired(entry)) names.push_back(entry.key());
   };
   uint64_t count = 0;

@@ -27,7 +27,7 @@ void Delete(CommandContext& ctx) {
   int64_t deleted = 0;
   for (std::string_view key : ctx.argv.subspan(1)) {
     if (!ctx.db().Erase(key)) continue;
-    ++deleted;
+    KeepAliveAt(ctx, static_cast<size_t>(deleted++));
     ctx.Notify('g', "del", key);
   }
   ctx.reply.Integer(deleted);

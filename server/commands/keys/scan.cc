@@ -1,12 +1,9 @@
 // Commands that walk over the keys of a database: KEYS, SCAN, RANDOMKEY, DBSIZE.
-// Nothing is collected: matching keys go from the table straight into the reply.
 #include <string>
-#include <vector>
 
-#include "protocol/glob.h"
 #include "server/commands/element_scan.h"
 #include "server/commands/keys/all_shards.h"
-#include "server/commands/pattern_slot.h"
+#include "server/commands/keys/key_walks.h"
 #include "server/commands/table.h"
 
 namespace tessera {
@@ -16,36 +13,14 @@ using store::EntryRef;
 
 void Keys(CommandContext& ctx) {
   if (all_shards::AreNeeded(ctx)) return all_shards::Query(ctx);
-  struct Walk {
-    CommandContext& ctx;
-    std::string_view pattern;
-    bool all;
-    int64_t found = 0;
-  } walk{ctx, ctx.argv[1], ctx.argv[1] == "*"};
-  const auto mark = ctx.reply.Defer();
-  const auto visit = [&walk](EntryRef entry) {
-    if (!walk.all && !protocol::GlobMatch(walk.pattern, entry.key())) return;
-    if (walk.ctx.db().IsExpired(entry)) return;
-    walk.ctx.reply.Bulk(entry.key());
-    ++walk.found;
-  };
-  if (const std::optional<int> slot = SlotOfPattern(walk.pattern))
-    ctx.db().ScanOnly(static_cast<uint16_t>(*slot), 0, SIZE_MAX, visit);
-  else
-    ctx.db().ForEach(visit);
-  ctx.reply.EndArray(mark, walk.found);
+  ReplyWithAllKeys(ctx, ctx.argv[1]);
 }
 
 void Scan(CommandContext& ctx) {
   const std::optional<uint64_t> start = ReadCursor(ctx, ctx.argv[1]);
   if (!start) return;
-  struct Walk {
-    CommandContext& ctx;
-    std::string_view pattern = "*", type = {};
-    bool any_type = true;
-    int64_t found = 0;
-    std::vector<std::string> expired = {};
-  } walk{ctx};
+  std::string_view pattern = "*";
+  std::optional<std::string_view> type;
   int64_t count = 10;
   protocol::ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
@@ -53,37 +28,16 @@ void Scan(CommandContext& ctx) {
       count = args.NextInt<int64_t>();
       if (args.ok() && count < 1) args.SyntaxError();
     } else if (args.Check("MATCH", 1)) {
-      walk.pattern = args.Next();
+      pattern = args.Next();
     } else if (args.Check("TYPE", 1)) {
-      walk.type = args.Next();
-      walk.any_type = false;
+      type = args.Next();
     } else {
       args.SyntaxError();
     }
   }
   if (!args.ok()) return ctx.reply.Error(args.error());
-  if (ctx.session.is_forwarded())
-    return all_shards::Scan(ctx, {walk.pattern, walk.any_type ? std::nullopt : std::optional(walk.type), count});
-
-  ctx.reply.Array(2);
-  const auto mark = ctx.reply.Defer();
-  const auto visit = [&walk](EntryRef entry) {
-    if (walk.pattern != "*" && !protocol::GlobMatch(walk.pattern, entry.key())) return;
-    if (!walk.any_type && !protocol::EqualsIgnoreCase(walk.type, entry.type_name())) return;
-    if (walk.ctx.db().IsExpired(entry)) {
-      walk.expired.emplace_back(entry.key());
-      return;
-    }
-    walk.ctx.reply.Bulk(entry.key());
-    ++walk.found;
-  };
-  const std::optional<int> slot = SlotOfPattern(walk.pattern);
-  const auto batch = static_cast<size_t>(count);
-  const uint64_t cursor = slot ? ctx.db().ScanOnly(static_cast<uint16_t>(*slot), *start, batch, visit)
-                               : ctx.db().Scan(*start, batch, visit);
-  EndScan(ctx, mark, cursor, walk.found);
-  // Looking at them deletes them where that is allowed; the walk itself must not change the keyspace.
-  for (const std::string& key : walk.expired) ctx.db().Lookup(key, {.touch = store::Touch::kNo});
+  if (ctx.session.is_forwarded()) return all_shards::Scan(ctx, {pattern, type, count});
+  ReplyWithScannedKeys(ctx, *start, static_cast<uint64_t>(count), pattern, type);
 }
 
 void RandomKey(CommandContext& ctx) {

@@ -18,6 +18,9 @@
 #include "server/commands/pattern_slot.h"
 #include "server/commands/sets/live_members.h"
 #include "server/commands/table.h"
+#include "server/execution/offload/offloads.h"
+#include "server/execution/offload/other_keys.h"
+#include "server/execution/slice_scheduler.h"
 #include "server/execution/trial.h"
 #include "server/scripting/scripts.h"
 #include "server/store/compressed_values.h"
@@ -34,13 +37,15 @@ using store::EntryRef;
 using store::IntScratch;
 
 struct Request {
-  std::optional<std::string_view> by;
-  std::vector<std::string_view> get;
-  std::string_view target;
+  std::optional<std::string> by;
+  std::vector<std::string> get;
+  std::string target;
   bool store = false, descending = false, alpha = false;
   bool as_it_is = false;  // a BY without an asterisk, whatever the others say
   bool has_patterns = false;  // a GET, or a BY with an asterisk
   int64_t offset = 0, count = -1;
+  bool is_in_script = false, propagates_result = false;
+  RunWithOtherKeys* other_keys = nullptr;  // on a worker, if a pattern names keys
 };
 
 struct Element {
@@ -100,7 +105,7 @@ bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
       if (request.by->find('*') != std::string_view::npos && !MayReadEveryKey(ctx))
         args.Fail("ERR BY option of SORT denied due to insufficient ACL permissions.");
     } else if (args.Check("GET", 1)) {
-      request.get.push_back(args.Next());
+      request.get.emplace_back(args.Next());
       request.has_patterns = true;
       if (!HasKeysOf(ctx, request.get.back())) args.Fail("ERR GET option of SORT denied in Cluster mode.");
       if (!MayReadEveryKey(ctx)) args.Fail("ERR GET option of SORT denied due to insufficient ACL permissions.");
@@ -139,8 +144,8 @@ std::vector<Element> ElementsOf(const store::Object* source, uint64_t first, uin
 
 // The value that a pattern names for an element: "#" is the element itself, "a*b" the string under the key with the
 // element in place of the asterisk, "a*b->f" a field of the hash there. Sets `error` if the disk cannot deliver it.
-std::optional<std::string> LookUp(CommandContext& ctx, std::string_view pattern, std::string_view element,
-                                  std::string_view& error) {
+std::optional<std::string> LookUp(CommandContext& ctx, const Request& request, std::string_view pattern,
+                                  std::string_view element, std::string_view& error) {
   if (pattern == "#") return std::string(element);
   const size_t star = pattern.find('*');
   if (star == std::string_view::npos) return std::nullopt;
@@ -153,8 +158,11 @@ std::optional<std::string> LookUp(CommandContext& ctx, std::string_view pattern,
   std::string key(pattern.substr(0, star));
   key.append(element).append(pattern.substr(star + 1));
   if (ctx.trial != nullptr) ctx.trial->OnOtherKey(ctx.session.db, key);
-  const store::ExpansionScope scope(ctx.keyspace);
-  const EntryRef entry = ctx.Find(key);
+  RunWithOtherKeys* const other_keys = request.other_keys;
+  store::Keyspace& keyspace = other_keys != nullptr ? other_keys->keyspace() : ctx.keyspace;
+  const store::ExpansionScope scope(keyspace);
+  const EntryRef entry = other_keys != nullptr ? other_keys->Find(key) : ctx.Find(key);
+  if (other_keys != nullptr && !entry) ctx.Notify('m', "keymiss", key);
   if (error.empty()) error = store::ReadFromDisk(entry);
   if (!entry || !error.empty()) return std::nullopt;
   IntScratch scratch;
@@ -169,29 +177,36 @@ std::optional<std::string> LookUp(CommandContext& ctx, std::string_view pattern,
   const int64_t expiry_ms = hash.ExpiryOf(field);
   if (expiry_ms != store::kNoExpiry && expiry_ms < ctx.now.unix_ms && !IsReplay(ctx.session)) {
     // Replicas that replay a SORT with STORE must have heard of it.
-    (void)ctx.db().ExpireElements(key, 0, {&field, 1});
-    ctx.keyspace.EndCommand();  // a full server compresses the hash again
+    (void)(other_keys != nullptr ? other_keys->db() : ctx.db()).ExpireElements(key, 0, {&field, 1});
+    keyspace.EndCommand();  // a full server compresses the hash again
     return std::nullopt;
   }
   return std::string(store::Hash::ValueOf(found.element()).Text(scratch));
 }
 
+// Calls `visit` for each element. With `looks_up`, it may call LookUp.
+void ForEachElement(CommandContext& ctx, const Request& request, bool looks_up, auto& elements, const auto& visit) {
+  if (looks_up && request.other_keys != nullptr)
+    return request.other_keys->ForEachOnLoop(elements.size(), [&](size_t i) { visit(elements[i]); });
+  for (size_t i = 0; i < elements.size(); KeepAliveAt(ctx, i++)) visit(elements[i]);
+}
+
 // False when an element's weight is no number; all are looked up nevertheless.
 bool Weigh(CommandContext& ctx, const Request& request, std::vector<Element>& elements, std::string_view& error) {
   bool numbers = true;
-  for (Element& element : elements) {
+  ForEachElement(ctx, request, request.by.has_value(), elements, [&](Element& element) {
     if (request.by) {
-      element.weight = LookUp(ctx, *request.by, element.text, error);
+      element.weight = LookUp(ctx, request, *request.by, element.text, error);
       element.score = 0;
     }
-    if (request.alpha || (request.by ? !element.weight : element.number)) continue;
+    if (request.alpha || (request.by ? !element.weight : element.number)) return;
     const std::string& text = request.by ? *element.weight : element.text;
     // As strtod: an empty text is 0; what a double cannot hold exactly enough is refused.
     char* end;
     errno = 0;
     element.score = std::strtod(text.c_str(), &end);
     if (*end != '\0' || errno == ERANGE || std::isnan(element.score)) numbers = false;
-  }
+  });
   return numbers;
 }
 
@@ -257,26 +272,18 @@ void PropagateElements(CommandContext& ctx, std::string_view key, const store::L
   }
 }
 
-void SortInto(CommandContext& ctx, MayStore may_store) {
-  Request request;
-  if (!ReadRequest(ctx, may_store, request) || RefuseIfKeysAreSplit(ctx, request)) return;
-  EntryRef entry = ctx.Find(ctx.argv[1]);
-  if (entry && entry.type() != store::Type::kList && entry.type() != store::Type::kSet &&
-      entry.type() != store::Type::kZset)
-    return ctx.reply.Error(kWrongType);
-  if (entry && entry.type() == store::Type::kZset) {
-    // A small one becomes a large one, as OBJECT ENCODING tells in Redis too.
-    Edit<store::SortedSet> set(ctx, ctx.argv[1], entry);
-    set->BecomeLarge();
-    (void)set.Commit(false);
-    entry = ctx.db().Peek(ctx.argv[1]);
-  }
+uint64_t WorkOfSort(const Request& request, const store::Object& source) {
+  const uint64_t wanted = WorkOf(source, static_cast<uint64_t>(request.count));
+  const bool sorts = !request.as_it_is || source.type() == store::Type::kSet;
+  return kHeavyWork * (2 * (sorts ? WorkOf(source) : wanted) + request.get.size() * wanted);
+}
 
+void SortEntry(CommandContext& ctx, Request& request, EntryRef entry) {
   LiveSets live;
   const bool is_set = entry && entry.type() == store::Type::kSet;
   const store::Object* source = is_set ? live.Of(ctx, ctx.argv[1], entry) : ValueOf<store::Object>(entry);
   bool as_it_is = request.as_it_is;
-  if (as_it_is && is_set && (request.store || ctx.services.scripts.running().active())) {
+  if (as_it_is && is_set && (request.store || request.is_in_script)) {
     // What is stored, or given to a script, must not depend on the order in which this server happens to keep a set.
     as_it_is = false;
     request.alpha = true;
@@ -295,14 +302,20 @@ void SortInto(CommandContext& ctx, MayStore may_store) {
     chosen = elements;
   } else {
     elements = ElementsOf(source, 0, size);
+    const bool is_long = source != nullptr && IsLong(ctx, WorkOfSort(request, *source));
     const bool is_large_set = source != nullptr && source->encoding() == "hashtable";  // Weigh may free the source
     if (!Weigh(ctx, request, elements, error))
       return ctx.reply.Error("ERR One or more scores can't be converted into double");
     if (!error.empty()) return ctx.reply.Error(error);
-    // Elements of like weight stay as they came: in a large set, in an order that only this server has.
-    if (request.store && request.by && request.alpha && is_large_set)
-      std::sort(elements.begin(), elements.end(), [](const auto& a, const auto& b) { return a.text < b.text; });
-    Order(request, CollationFor(request, ctx.config), elements, static_cast<size_t>(first + wanted));
+    if (IsAbandoned(ctx)) return;
+    const Collation collation = CollationFor(request, ctx.config);
+    const auto order = [&] {
+      // Elements of like weight stay as they came: in a large set, in an order that only this server has.
+      if (request.store && request.by && request.alpha && is_large_set)
+        std::sort(elements.begin(), elements.end(), [](const auto& a, const auto& b) { return a.text < b.text; });
+      Order(request, collation, elements, static_cast<size_t>(first + wanted));
+    };
+    is_long ? ctx.services.scheduler.RunAside(order) : order();
     chosen = std::span(elements).subspan(first, wanted);
   }
   const size_t per_element = request.get.empty() ? 1 : request.get.size();
@@ -310,47 +323,93 @@ void SortInto(CommandContext& ctx, MayStore may_store) {
 
   if (!request.store) {
     ctx.reply.Array(told);
-    for (const Element& element : chosen) {
+    ForEachElement(ctx, request, !request.get.empty(), chosen, [&](const Element& element) {
       if (request.get.empty()) ctx.reply.Bulk(element.text);
       for (std::string_view pattern : request.get) {
-        const auto value = LookUp(ctx, pattern, element.text, error);
+        const auto value = LookUp(ctx, request, pattern, element.text, error);
         if (!error.empty())
           ctx.reply.Error(std::exchange(error, {}));
         else
           value ? ctx.reply.Bulk(*value) : ctx.reply.Null();
       }
-    }
+    });
     return;
   }
-  // In a cluster, Redis 7 and Tessera 0.3 refuse patterns even from their primary, so the result is propagated.
-  const bool propagates_result = request.has_patterns && !HasEveryKey(ctx);
-  const bool propagates_deletion = propagates_result && ctx.db().Peek(request.target);
+  const bool propagates_deletion = request.propagates_result && ctx.db().Peek(request.target);
   if (chosen.empty()) {
     EraseTarget(ctx, request.target);
-    if (propagates_result) ctx.PropagateNothing();
+    if (request.propagates_result) ctx.PropagateNothing();
     if (propagates_deletion) ctx.Propagate({"DEL", request.target});
     return ctx.reply.Integer(0);
   }
   auto list = std::make_unique<store::List>(ctx.keyspace.object_seed());
   list->EnableCompression(ListLimitsOf(ctx.config));
-  for (const Element& element : chosen) {
+  ForEachElement(ctx, request, !request.get.empty(), chosen, [&](const Element& element) {
     if (request.get.empty()) list->Push(store::List::Side::kTail, element.text);
     for (std::string_view pattern : request.get) {
-      const std::string value = LookUp(ctx, pattern, element.text, error).value_or("");
-      if (!error.empty()) return ctx.reply.Error(error);
-      if (value.size() > store::kPackedStringBytesMax)
-        return ctx.reply.Error("ERR Elements of more than 2 GiB cannot be stored");
-      list->Push(store::List::Side::kTail, value);
+      const std::string value = LookUp(ctx, request, pattern, element.text, error).value_or("");
+      if (value.size() > store::kPackedStringBytesMax) error = "ERR Elements of more than 2 GiB cannot be stored";
+      if (error.empty()) list->Push(store::List::Side::kTail, value);
     }
-  }
+  });
+  if (!error.empty()) return ctx.reply.Error(error);
   list->ChooseEncoding(ListLimitsOf(ctx.config));
   const store::List& stored = *list;
   if (!ctx.db().SetObject(request.target, std::move(list), store::Expiry::None())) return ctx.reply.Error(kOutOfMemory);
   if (propagates_deletion) ctx.Propagate({"DEL", request.target});
-  if (propagates_result) PropagateElements(ctx, request.target, stored);
+  if (request.propagates_result) PropagateElements(ctx, request.target, stored);
   ctx.CountAs(static_cast<size_t>(told));
   ctx.Notify('l', "sortstore", request.target);
   ctx.reply.Integer(told);
+}
+
+std::vector<RunWithOtherKeys::Names> NamesOfPatterns(const Request& request) {
+  std::vector<RunWithOtherKeys::Names> names;
+  const auto add = [&names](const std::string& pattern) {
+    const size_t star = pattern.find('*');
+    if (star == std::string::npos) return;
+    const size_t arrow = pattern.find("->", star + 1);
+    const bool names_field = arrow != std::string::npos && arrow + 2 < pattern.size();
+    names.push_back({pattern.substr(0, star), pattern.substr(star + 1, names_field ? arrow - star - 1 : SIZE_MAX)});
+  };
+  if (request.by) add(*request.by);
+  std::ranges::for_each(request.get, add);
+  return names;
+}
+
+// Returns false if the command must look its keys up while all clients wait.
+bool OffloadSort(CommandContext& ctx, Request request, uint64_t work) {
+  const std::vector<RunWithOtherKeys::Names> names = NamesOfPatterns(request);
+  if (!names.empty() && !Offloads::MayPostpone(ctx)) return false;
+  const auto sort = [request, looks_up = !names.empty()](CommandContext& worker, RunWithOtherKeys& run) mutable {
+    if (looks_up) request.other_keys = &run;
+    SortEntry(worker, request, worker.db().Peek(worker.argv[1]));
+  };
+  ctx.services.offloads.Run(ctx, work,
+                            [&](Argv argv) { return std::make_unique<RunWithOtherKeys>(ctx, argv, names, sort); });
+  return true;
+}
+
+void SortInto(CommandContext& ctx, MayStore may_store) {
+  Request request;
+  if (!ReadRequest(ctx, may_store, request) || RefuseIfKeysAreSplit(ctx, request)) return;
+  EntryRef entry = ctx.Find(ctx.argv[1]);
+  if (entry && entry.type() != store::Type::kList && entry.type() != store::Type::kSet &&
+      entry.type() != store::Type::kZset)
+    return ctx.reply.Error(kWrongType);
+  if (entry && entry.type() == store::Type::kZset) {
+    // A small one becomes a large one, as OBJECT ENCODING tells in Redis too.
+    Edit<store::SortedSet> set(ctx, ctx.argv[1], entry);
+    set->BecomeLarge();
+    (void)set.Commit(false);
+    entry = ctx.db().Peek(ctx.argv[1]);
+  }
+  entry = DeleteDueMembers(ctx, ctx.argv[1], entry);
+  request.is_in_script = ctx.services.scripts.running().active();
+  // In a cluster, Redis 7 and Tessera 0.3 refuse patterns even from their primary, so the result is propagated.
+  request.propagates_result = request.has_patterns && !HasEveryKey(ctx);
+  const uint64_t work = entry ? WorkOfSort(request, *entry.object()) : 0;
+  if (!entry || !IsLong(ctx, work) || !OffloadSort(ctx, request, work)) SortEntry(ctx, request, entry);
 }
 
 void Sort(CommandContext& ctx) { SortInto(ctx, MayStore::kYes); }

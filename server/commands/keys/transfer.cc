@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,6 +22,9 @@
 #include "server/commands/table.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/execution/execution_unit.h"
+#include "server/execution/offload/offloads.h"
+#include "server/execution/offload/task.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
@@ -40,6 +44,7 @@ constexpr uint64_t kRedisStringBytesMax = 512 << 20;  // unless proto-max-bulk-l
 void Dump(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!entry) return ctx.reply.Null();
+  if (Offloaded(ctx, WorkOfDump(entry))) return;
   std::string payload;
   persistence::DumpWriter dump(&payload, ctx.config.rdbcompression);
   dump.SetBackLengths(ConfiguredBackLengths(ctx.config));
@@ -100,18 +105,67 @@ class LeftOut final : public persistence::NullVisitor {
   std::string producer_;
 };
 
+// The payload of a RESTORE as a value. Decode uses nothing of the server, so that a worker can call it.
+class Restored {
+ public:
+  explicit Restored(const CommandContext& ctx)
+      : types_(ctx.services.types.list()),
+        seed_(ctx.keyspace.object_seed()),
+        is_replay_(IsReplay(ctx.session)),
+        // Redis 8.4 tells its replicas without a checksum of keys that came with their slots.
+        verifies_checksum_(!ctx.services.options.debug.skip_checksums && !is_replay_) {}
+
+  void Decode(const config::Config& config, std::string_view key, std::string_view payload) {
+    ValueBuilder builder(config, types_, seed_,
+                         is_replay_ ? persistence::Flaw::kStructure : persistence::Flaw::kSummary);
+    // The node that has accepted the value may have a higher proto-max-bulk-len.
+    const uint64_t least_limit = is_replay_ ? persistence::RdbReaderOptions().string_bytes_max : kRedisStringBytesMax;
+    result = persistence::ReadDump(payload, {.key = key}, builder,
+                                   std::max<uint64_t>(least_limit, config.proto_max_bulk_len), verifies_checksum_);
+    is_valid = result.read == persistence::DumpRead::kOk && builder.error().empty();
+    if (!is_valid) return;
+    value = builder.Take();
+    fields_expire = value.object != nullptr && value.object->FirstElementExpiryMs() != store::kNoExpiry;
+    // A replica may refuse the payload of a value that had to be repaired.
+    needs_older_form = fields_expire || !value.repaired.empty() || persistence::IsNewerThanWritten(payload);
+  }
+
+  // In the form that Redis 7.0 reads.
+  void EncodeOlderForm(const config::Config& config, EntryRef entry) {
+    persistence::DumpWriter dump(&older_form, config.rdbcompression, persistence::FieldExpiryWords::kNone);
+    dump.SetBackLengths(ConfiguredBackLengths(config));
+    TellEntry(entry, {}, dump);
+    dump.Finish();
+  }
+
+  bool Store(store::Database& db, std::string_view key, Expiry expiry) {
+    if (staged_in == nullptr) return value.Store(db, key, expiry);
+    return (expiry.none() || staged_in->SetExpiry(key, expiry.at_ms())) &&
+           db.TakeFrom(*staged_in, key, store::ChangeKind::kOverwritten);
+  }
+
+  persistence::DumpResult result;
+  bool is_valid = false, fields_expire = false, needs_older_form = false;
+  BuiltValue value;
+  store::Database* staged_in = nullptr;  // if a worker has moved the value there
+  std::string older_form;
+
+ private:
+  TypeList types_;
+  uint32_t seed_;
+  bool is_replay_, verifies_checksum_;
+};
+
 // Replicas may be older than whoever made the payload: they get it in the form that Redis 7.0 reads, and what that
 // leaves out as commands.
-void PropagateForOlderReplicas(CommandContext& ctx, std::string_view key, int64_t expiry_ms) {
-  const EntryRef entry = ctx.db().Lookup(key, {store::Touch::kNo, store::Viewer::kPrimary});
-  if (!entry) return;
-  std::string payload;
-  persistence::DumpWriter dump(&payload, ctx.config.rdbcompression, persistence::FieldExpiryWords::kNone);
-  dump.SetBackLengths(ConfiguredBackLengths(ctx.config));
-  TellEntry(entry, {}, dump);
-  dump.Finish();
+void PropagateForOlderReplicas(CommandContext& ctx, EntryRef entry, Restored& restored, int64_t expiry_ms) {
+  if (!entry || (ctx.trial == nullptr && !ctx.services.unit.has_audience())) return;
+  const std::string_view key = ctx.argv[1];
+  if (restored.older_form.empty()) restored.EncodeOlderForm(ctx.config, entry);
   const NumberText expiry_text(std::max<int64_t>(expiry_ms, 0));
-  ctx.Propagate({"RESTORE", key, expiry_text, payload, "REPLACE", "ABSTTL"});
+  ctx.Propagate({"RESTORE", key, expiry_text, restored.older_form, "REPLACE", "ABSTTL"});
+  const bool has_producers = entry.type() == store::Type::kStream && entry.object()->feature() != nullptr;
+  if (!restored.fields_expire && !has_producers) return;
   LeftOut left_out(ctx, key);
   TellEntry(entry, {}, left_out);
 }
@@ -141,24 +195,9 @@ void PropagateAsCommands(CommandContext& ctx, std::string_view key, EntryRef ent
   if (entry.has_expiry()) ctx.Propagate({"PEXPIREAT", key, NumberText(entry.expiry_ms())});
 }
 
-void Restore(CommandContext& ctx) {
-  const std::string_view key = ctx.argv[1], payload = ctx.argv[3];
-  RestoreOptions options;
-  if (!ReadRestoreOptions(ctx, options)) return;
-  if (!options.replace && ctx.FindForWrite(key)) return ctx.reply.Error("BUSYKEY Target key name already exists.");
-  int64_t expiry_ms;
-  if (!ReadInteger(ctx, ctx.argv[2], expiry_ms)) return;
-  if (expiry_ms < 0) return ctx.reply.Error("ERR Invalid TTL value, must be >= 0");
-  ValueBuilder restored(ctx.config, ctx.services.types.list(), ctx.keyspace.object_seed(),
-                        IsReplay(ctx.session) ? persistence::Flaw::kStructure : persistence::Flaw::kSummary);
-  // Redis 8.4 tells its replicas without a checksum of keys that came with their slots.
-  const bool verify_checksum = !ctx.services.options.debug.skip_checksums && !IsReplay(ctx.session);
-  // The node that has accepted the value may have a higher proto-max-bulk-len.
-  const uint64_t least_limit =
-      IsReplay(ctx.session) ? persistence::RdbReaderOptions().string_bytes_max : kRedisStringBytesMax;
-  const persistence::DumpResult result =
-      persistence::ReadDump(payload, {.key = key}, restored,
-                            std::max<uint64_t>(least_limit, ctx.config.proto_max_bulk_len), verify_checksum);
+void StoreRestored(CommandContext& ctx, const RestoreOptions& options, int64_t expiry_ms, Restored& restored) {
+  const std::string_view key = ctx.argv[1];
+  const persistence::DumpResult& result = restored.result;
   if (result.read == persistence::DumpRead::kBadFooter)
     return ctx.reply.Error("ERR DUMP payload version or checksum are wrong");
   ++ctx.services.stats.dump_payloads_checked;
@@ -170,8 +209,7 @@ void Restore(CommandContext& ctx) {
   }
   if (result.read == persistence::DumpRead::kUnsupportedType)
     return ctx.reply.Error(fmt::format("ERR Bad data format: {}, which this server does not support", result.reason));
-  if (result.read != persistence::DumpRead::kOk || !restored.error().empty())
-    return ctx.reply.Error("ERR Bad data format");
+  if (!restored.is_valid) return ctx.reply.Error("ERR Bad data format");
   if (expiry_ms != 0 && !options.absolute) {
     if (__builtin_add_overflow(expiry_ms, ctx.now.unix_ms, &expiry_ms)) expiry_ms = std::numeric_limits<int64_t>::max();
   }
@@ -186,8 +224,7 @@ void Restore(CommandContext& ctx) {
   }
   const Expiry expiry = expiry_ms == 0 ? Expiry::None() : Expiry::AtMs(expiry_ms);
   const bool replaces = options.replace && ctx.TellsOfNewKeys() && ctx.FindForWrite(key);
-  BuiltValue value = restored.Take();
-  if (!value.Store(ctx.db(), key, expiry)) return ctx.reply.Error(kOutOfMemory);
+  if (!restored.Store(ctx.db(), key, expiry)) return ctx.reply.Error(kOutOfMemory);
   if (replaces) ctx.Notify('n', "new", key);
   if (options.replace) ctx.SignalKey(key);
   if (options.idle_seconds) ctx.db().SetIdleSeconds(key, static_cast<uint64_t>(*options.idle_seconds));
@@ -196,13 +233,10 @@ void Restore(CommandContext& ctx) {
   if (ctx.session.kind == SessionKind::kPrimary && ctx.services.in_cluster() && ctx.row.has(kAsking))
     ctx.services.cluster->marks().KeyImported(ctx.keyspace.Prepare(key).slot());
   const EntryRef entry = ctx.db().Lookup(key, {store::Touch::kNo, store::Viewer::kPrimary});
-  const bool fields_expire =
-      entry && entry.object() != nullptr && entry.object()->FirstElementExpiryMs() != store::kNoExpiry;
   if (entry && HasReplicaOfOtherServer(ctx) && DependsOnBackLengths(entry.object())) {
     PropagateAsCommands(ctx, key, entry);
-  } else if (fields_expire || !value.repaired.empty() || persistence::IsNewerThanWritten(payload)) {
-    // A replica may refuse the payload of a value that had to be repaired.
-    PropagateForOlderReplicas(ctx, key, expiry_ms);
+  } else if (restored.needs_older_form) {
+    PropagateForOlderReplicas(ctx, entry, restored, expiry_ms);
   } else if (expiry_ms != 0 && !options.absolute) {
     // With the instant in place of the remaining life.
     const NumberText expiry_text(expiry_ms);
@@ -212,6 +246,66 @@ void Restore(CommandContext& ctx) {
     ctx.PropagateIn(ctx.session.db, command);
   }
   ctx.reply.Ok();
+}
+
+class RestoreTask final : public OffloadTask {
+ public:
+  RestoreTask(const CommandContext& ctx, Argv argv, const RestoreOptions& options, int64_t expiry_ms)
+      : OffloadTask(ctx),
+        config_(ctx.config),
+        key_(argv[1]),
+        payload_(argv[3]),
+        options_(options),
+        expiry_ms_(expiry_ms),
+        is_propagated_(ctx.services.unit.has_audience()),
+        restored_(std::in_place, ctx),
+        staging_(std::in_place, PrivateKeyspaceFor(ctx)) {}
+
+  void RunOnWorker() override {
+    restored_->Decode(config_, key_, payload_);
+    store::Database& db = staging_->db(0);
+    restored_->is_valid = restored_->is_valid && restored_->Store(db, key_, Expiry::None());
+    if (!restored_->is_valid) return;
+    restored_->staged_in = &db;
+    if (restored_->needs_older_form && is_propagated_) restored_->EncodeOlderForm(config_, db.Peek(key_));
+  }
+  void Finish(CommandContext& ctx) override { StoreRestored(ctx, options_, expiry_ms_, *restored_); }
+  void FreeOnWorker() override {
+    restored_.reset();
+    staging_.reset();
+  }
+
+ private:
+  const config::Config config_;
+  const std::string_view key_, payload_;
+  const RestoreOptions options_;
+  const int64_t expiry_ms_;
+  const bool is_propagated_;
+  std::optional<Restored> restored_;
+  std::optional<store::Keyspace> staging_;
+};
+
+// The elements of a payload are not known yet, and it may be compressed.
+uint64_t WorkOfPayload(std::string_view payload) {
+  const bool is_string = payload.starts_with('\0');
+  return payload.size() * (is_string ? 1 : 2 * kHeavyWork);
+}
+
+void Restore(CommandContext& ctx) {
+  const std::string_view key = ctx.argv[1], payload = ctx.argv[3];
+  RestoreOptions options;
+  if (!ReadRestoreOptions(ctx, options)) return;
+  if (!options.replace && ctx.FindForWrite(key)) return ctx.reply.Error("BUSYKEY Target key name already exists.");
+  int64_t expiry_ms;
+  if (!ReadInteger(ctx, ctx.argv[2], expiry_ms)) return;
+  if (expiry_ms < 0) return ctx.reply.Error("ERR Invalid TTL value, must be >= 0");
+  if (const uint64_t work = WorkOfPayload(payload); IsLong(ctx, work)) {
+    const auto make_task = [&](Argv argv) { return std::make_unique<RestoreTask>(ctx, argv, options, expiry_ms); };
+    return ctx.services.offloads.Run(ctx, work, make_task);
+  }
+  Restored restored(ctx);
+  restored.Decode(ctx.config, key, payload);
+  StoreRestored(ctx, options, expiry_ms, restored);
 }
 
 // The last command of a value that was too large for one RESTORE (values/module_walk.h).

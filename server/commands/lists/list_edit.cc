@@ -44,12 +44,16 @@ void LTrim(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!entry) return ctx.reply.Ok();
   if (!CheckType(ctx, entry, store::Type::kList)) return;
-  Edit<List> list(ctx, key, entry);
-  const auto length = static_cast<int64_t>(list->size());
+  const List& before = *ValueOf<List>(entry);
+  const auto length = static_cast<int64_t>(before.size());
   if (start < 0) start = std::max<int64_t>(0, start + length);
   if (stop < 0) stop += length;
   stop = std::min(stop, length - 1);
   const bool nothing_left = start > stop;
+  // Whole leaves are dropped without a look at their elements.
+  const auto to_remove = static_cast<uint64_t>(nothing_left ? length : length - (stop - start + 1));
+  if (Offloaded(ctx, WorkOfDraws(before, to_remove) / kHeavyWork)) return;
+  Edit<List> list(ctx, key, entry);
   if (nothing_left) {
     list->EraseRange(0, static_cast<uint64_t>(length));
   } else {
@@ -77,9 +81,12 @@ void LRem(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!entry) return ctx.reply.Integer(0);
   if (!CheckType(ctx, entry, store::Type::kList)) return;
+  const List& before = *ValueOf<List>(entry);
+  const uint64_t most = count == 0 ? before.size() : static_cast<uint64_t>(std::abs(count));
+  const Side from = count < 0 ? Side::kTail : Side::kHead;
+  if (OffloadedSearch(ctx, before, {ctx.argv[3], from, most})) return;
   Edit<List> list(ctx, key, entry);
-  const uint64_t most = count == 0 ? list->size() : static_cast<uint64_t>(std::abs(count));
-  const uint64_t removed = list->Remove(ctx.argv[3], count < 0 ? Side::kTail : Side::kHead, most);
+  const uint64_t removed = list->Remove(ctx.argv[3], from, most);
   if (removed != 0 && list->size() != 0) list->Shrink(ListLimitsOf(ctx.config));
   if (!list.Commit(removed)) return;
   if (removed != 0) ctx.Notify('l', "lrem", key);
@@ -94,6 +101,9 @@ void LInsert(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!entry) return ctx.reply.Integer(0);
   if (!CheckType(ctx, entry, store::Type::kList)) return;
+  // A small list may change its encoding even if the pivot is missing, and that would not be taken over.
+  const List& before = *ValueOf<List>(entry);
+  if (before.encoding() != "listpack" && OffloadedSearch(ctx, before, {ctx.argv[3]})) return;
   store::PackBuffer pivot;
   store::AppendPacked(ctx.argv[3], &pivot);
   Edit<List> list(ctx, key, entry);

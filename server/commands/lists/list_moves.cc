@@ -193,6 +193,7 @@ bool MoveMany(CommandContext& ctx, const ManyMove& move) {
   const List* list = ValueOf<List>(entry);
   if (list == nullptr || list->size() < move.count_min) return false;
   if (!CheckType(ctx, ctx.FindForWrite(target), store::Type::kList)) return true;
+  if (Offloaded(ctx, kHeavyWork * WorkOf(*list, move.count_max))) return true;
   std::vector<std::string> values = ElementsToPush(*list, move);
   if (!PushMoved(ctx, move, values)) return true;
   if (source == target) {

@@ -53,9 +53,26 @@ void RemoveElements(CommandContext& ctx, std::string_view key, EntryRef entry, S
   if (list.removed()) ctx.Notify('g', "del", key);
 }
 
+bool OffloadedSearch(CommandContext& ctx, const List& list, const ListSearch& search) {
+  constexpr uint64_t kWorkPerComparison = 8;
+  const uint64_t work = std::min(list.size(), search.elements_max) * kWorkPerComparison;
+  if (!IsLong(ctx, work)) return false;
+  store::PackBuffer wanted;
+  store::AppendPacked(search.value, &wanted);
+  uint64_t missing = search.matches, probes_left = ElementsToProbe(ctx);
+  const auto probe = [&](uint64_t, const uint8_t* element) {
+    missing -= store::EqualPacked(element, wanted);
+    return missing != 0 && probes_left-- > missing;
+  };
+  search.from == Side::kHead ? list.Forwards(0, probe) : list.Backwards(list.size() - 1, probe);
+  if (missing != 0) Offload(ctx, work);
+  return missing != 0;
+}
+
 void PopAndReplyWithKey(CommandContext& ctx, std::string_view key, EntryRef entry, Side side, uint64_t count) {
   const List& list = *ValueOf<List>(entry);
   count = std::min(count, list.size());
+  if (Offloaded(ctx, WorkOf(list, count))) return;
   ctx.reply.Array(2);
   ctx.reply.Bulk(key);
   ctx.reply.Array(static_cast<int64_t>(count));
@@ -105,6 +122,7 @@ void Pop(CommandContext& ctx, Side side) {
   if (!CheckType(ctx, entry, store::Type::kList)) return;
   const List& list = *ValueOf<List>(entry);
   count = std::min(count, list.size());
+  if (counted && Offloaded(ctx, WorkOf(list, count))) return;
   if (counted) ctx.reply.Array(static_cast<int64_t>(count));
   if (count == 0) return;
   ReplyElements(ctx, list, side, count);
@@ -147,6 +165,7 @@ void LRange(CommandContext& ctx) {
   if (stop < 0) stop += length;
   stop = std::min(stop, length - 1);
   if (start > stop) return ctx.reply.Array(0);
+  if (Offloaded(ctx, WorkOfDraws(list, static_cast<uint64_t>(stop - start + 1)))) return;
   ctx.reply.Array(stop - start + 1);
   list.Forwards(static_cast<uint64_t>(start),
                 [&ctx, last = static_cast<uint64_t>(stop)](uint64_t index, const uint8_t* element) {
@@ -199,11 +218,15 @@ void LPos(CommandContext& ctx) {
   if (!entry) return options.count ? ctx.reply.Array(0) : ctx.reply.Null();
   if (!CheckType(ctx, entry, store::Type::kList)) return;
   const List& list = *ValueOf<List>(entry);
+  const int64_t most = options.count.value_or(1);
+  ListSearch search = {ctx.argv[2], options.rank > 0 ? Side::kHead : Side::kTail, list.size()};
+  if (most != 0) search.matches = static_cast<uint64_t>(std::abs(options.rank) - 1) + static_cast<uint64_t>(most);
+  if (options.looked_at_max != 0) search.elements_max = static_cast<uint64_t>(options.looked_at_max);
+  if (OffloadedSearch(ctx, list, search)) return;
   store::PackBuffer wanted;
   store::AppendPacked(ctx.argv[2], &wanted);
   protocol::ReplyWriter::Deferred at;
   if (options.count) at = ctx.reply.Defer();
-  const int64_t most = options.count.value_or(1);
   int64_t to_skip = std::abs(options.rank) - 1, looked_at = 0, found = 0;
   const auto look = [&](uint64_t index, const uint8_t* element) {
     if (store::EqualPacked(element, wanted)) {

@@ -33,15 +33,34 @@ bool CollectSets(CommandContext& ctx, Argv keys, LiveSets& live, std::vector<con
   return true;
 }
 
-// Calls `visit` for members of the intersection until it returns false. O(smallest * sets).
+// Of at most `members_max` members of each set.
+uint64_t WorkOfUnion(const std::vector<const Set*>& sets, uint64_t members_max = UINT64_MAX) {
+  uint64_t work = 0;
+  for (const Set* set : sets) work += set != nullptr ? kHeavyWork * WorkOf(*set, members_max) : 0;
+  return work;
+}
+
+uint64_t WorkOfIntersection(const std::vector<const Set*>& sets) {
+  uint64_t smallest = UINT64_MAX;
+  for (const Set* set : sets) smallest = std::min(smallest, set != nullptr ? set->size() : 0);
+  return WorkOfUnion(sets, smallest) / 2;
+}
+
+uint64_t WorkOfDifference(const std::vector<const Set*>& sets) {
+  return sets[0] != nullptr ? WorkOfUnion(sets, sets[0]->size()) : 0;
+}
+
+// Calls `visit` for members of the intersection until it returns false. O(smallest * sets). It tries about
+// `tries_max` members at most.
 template <typename Visit>
-void Intersect(std::vector<const Set*> sets, Visit visit) {
+void Intersect(std::vector<const Set*> sets, Visit visit, uint64_t tries_max = UINT64_MAX) {
   if (std::find(sets.begin(), sets.end(), nullptr) != sets.end()) return;
   std::stable_sort(sets.begin(), sets.end(), [](const Set* a, const Set* b) { return a->size() < b->size(); });
   std::vector<Set::Finder> others;
   for (const Set* set : sets)
     if (set != sets[0]) others.emplace_back(*set);
-  for (Set::Walk walk(*sets[0]); walk.valid();) {
+  uint64_t tries = 0;
+  for (Set::Walk walk(*sets[0]); walk.valid() && tries < tries_max; tries += store::kPrefetchMax) {
     const Set::Some members(walk);
     uint32_t everywhere = members.all();
     for (Set::Finder& other : others) everywhere = other.Contains(members, everywhere);
@@ -56,7 +75,7 @@ Result Unite(CommandContext& ctx, const std::vector<const Set*>& sets) {
   auto result = std::make_unique<Set>(ctx.keyspace.object_seed());
   const store::SetLimits limits = SetLimitsOf(ctx.config);
   for (const Set* set : sets) {
-    if (set == nullptr) continue;
+    if (set == nullptr || IsAbandoned(ctx)) continue;
     const bool is_large = set->size() > std::max(limits.intset_entries_max, limits.listpack_entries_max);
     if (result->size() == 0 && is_large && set->encoding() == "hashtable" && !set->some_expire()) {
       result.reset(static_cast<Set*>(set->Clone().release()));
@@ -124,10 +143,16 @@ void ReplySet(CommandContext& ctx, const Set& set) {
 
 using Operation = Result (*)(CommandContext&, const std::vector<const Set*>&);
 
+uint64_t WorkOfOperation(Operation operation, const std::vector<const Set*>& sets) {
+  if (operation == Unite) return WorkOfUnion(sets);
+  return operation == Subtract ? WorkOfDifference(sets) : WorkOfIntersection(sets);
+}
+
 void Answer(CommandContext& ctx, Operation operation) {
   LiveSets live;
   std::vector<const Set*> sets;
   if (!CollectSets(ctx, ctx.argv.subspan(1), live, sets)) return;
+  if (Offloaded(ctx, WorkOfOperation(operation, sets))) return;
   if (sets.size() == 1) return sets[0] == nullptr ? ctx.reply.Set(0) : ReplySet(ctx, *sets[0]);
   Result result = operation(ctx, sets);
   ReplySet(ctx, *result);
@@ -138,6 +163,7 @@ void StoreResult(CommandContext& ctx, Operation operation, std::string_view even
   LiveSets live;
   std::vector<const Set*> sets;
   if (!CollectSets(ctx, ctx.argv.subspan(2), live, sets)) return;
+  if (Offloaded(ctx, WorkOfOperation(operation, sets))) return;
   const std::string_view target = ctx.argv[1];
   Result result = operation(ctx, sets);
   const auto size = static_cast<int64_t>(result->size());
@@ -154,6 +180,7 @@ void SInter(CommandContext& ctx) {
   LiveSets live;
   std::vector<const Set*> sets;
   if (!CollectSets(ctx, ctx.argv.subspan(1), live, sets)) return;
+  if (Offloaded(ctx, WorkOfIntersection(sets))) return;
   const auto mark = ctx.reply.Defer();
   int64_t found = 0;
   Intersect(std::move(sets), [&](const store::Unpacked& member) {
@@ -265,7 +292,11 @@ void SInterCard(CommandContext& ctx) {
   std::optional<CountQuery> query = ReadCountQuery(ctx, false);
   if (!query) return;
   int64_t found = 0;
-  Intersect(std::move(query->sets), [&](const store::Unpacked&) { return ++found != query->limit; });
+  const uint64_t work = WorkOfIntersection(query->sets);
+  const bool only_probes = IsLong(ctx, work);
+  const auto count = [&](const store::Unpacked&) { return ++found != query->limit; };
+  Intersect(std::move(query->sets), count, only_probes ? ElementsToProbe(ctx) / kHeavyWork : UINT64_MAX);
+  if (only_probes && found != query->limit) return Offload(ctx, work);
   ctx.reply.Integer(found);
 }
 
@@ -273,6 +304,7 @@ void SUnionCard(CommandContext& ctx) {
   std::optional<CountQuery> query = ReadCountQuery(ctx, true);
   if (!query) return;
   std::erase(query->sets, nullptr);
+  if (Offloaded(ctx, WorkOfUnion(query->sets, static_cast<uint64_t>(query->limit)))) return;
   ctx.reply.Integer(query->approximate ? EstimateUnion(query->sets, query->limit)
                                        : CountUnion(ctx, query->sets, query->limit));
 }
@@ -283,6 +315,7 @@ void SDiffCard(CommandContext& ctx) {
   std::vector<const Set*>& sets = query->sets;
   if (sets[0] == nullptr) return ctx.reply.Integer(0);
   std::erase(sets, nullptr);
+  if (sets.size() > 1 && Offloaded(ctx, WorkOfDifference(sets))) return;
   if (sets.size() <= kSetsLookedUpMax)
     return ctx.reply.Integer(CountOwnMembers(*sets[0], std::span(sets).subspan(1), query->limit));
   Result result = Subtract(ctx, sets);

@@ -31,7 +31,7 @@ using store::Set;
     set->Expect(members.size(), limits);
   }
   int64_t added = 0;
-  for (std::string_view member : members) added += set->Add(member, limits);
+  for (size_t i = 0; i < members.size(); KeepAliveAt(ctx, i++)) added += set->Add(members[i], limits);
   if (!set.Commit(added)) return;
   if (added > 0) ctx.Notify('s', "sadd", key);
   ctx.reply.Integer(added);
@@ -44,7 +44,7 @@ using store::Set;
   if (!entry) return ctx.reply.Integer(0);
   Edit<Set> set(ctx, key, entry);
   int64_t removed = 0;
-  for (std::string_view member : ctx.argv.subspan(2)) removed += set->Erase(member);
+  for (size_t i = 2; i < ctx.argv.size(); KeepAliveAt(ctx, i++)) removed += set->Erase(ctx.argv[i]);
   if (!set.Commit(removed)) return;
   if (removed > 0) ctx.Notify('s', "srem", key);
   if (set.removed()) ctx.Notify('g', "del", key);
@@ -108,6 +108,7 @@ void SMembers(CommandContext& ctx) {
   const Set* found = live.Of(ctx, ctx.argv[1], entry);
   if (found == nullptr) return ctx.reply.Set(0);
   const Set& set = *found;
+  if (Offloaded(ctx, WorkOf(set))) return;
   ctx.reply.Set(static_cast<int64_t>(set.size()));
   IntScratch scratch;
   for (Set::Walk walk(set); walk.valid(); walk.Next()) ctx.reply.Bulk(walk.value().Text(scratch));
@@ -122,7 +123,7 @@ void SScan(CommandContext& ctx) {
   ElementScan scan{.cursor = *cursor};
   if (!ReadElementScan(ctx, scan)) return;
   const Set& set = *ValueOf<Set>(entry);
-  ReplyElementScan(ctx, scan, [&](uint64_t position, int64_t& looked_at, int64_t& found) {
+  ReplyElementScan(ctx, set, scan, [&](uint64_t position, int64_t& looked_at, int64_t& found) {
     return set.Scan(position, [&](const store::Unpacked& member) {
       ++looked_at;
       IntScratch scratch;
@@ -159,6 +160,7 @@ void SPop(CommandContext& ctx) {
   const EntryRef entry = FindSetForWrite(ctx, key);
   if (!CheckType(ctx, entry, store::Type::kSet)) return;
   if (!entry || *count == 0) return ctx.reply.Set(0);
+  if (Offloaded(ctx, kHeavyWork * WorkOf(*ValueOf<Set>(entry), static_cast<uint64_t>(*count)))) return;
 
   const uint64_t size = entry.object()->size();
   IntScratch scratch;
@@ -212,6 +214,7 @@ void SRandMember(CommandContext& ctx) {
   const uint64_t size = set.size();
   IntScratch scratch;
   if (one) return ctx.reply.Bulk(set.At(ctx.keyspace.RandomBelow(size)).Text(scratch));
+  if (Offloaded(ctx, WorkOfRandomElements(set, count))) return;
   if (count < 0) {
     // The same member may come several times.
     ctx.reply.Array(-count);

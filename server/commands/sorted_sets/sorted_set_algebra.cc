@@ -150,6 +150,16 @@ bool ReadQuery(CommandContext& ctx, Operation operation, Form form, Query& query
   return true;
 }
 
+uint64_t WorkOfQuery(const Query& query, Operation operation) {
+  const uint64_t members_max = operation == Operation::kUnion ? UINT64_MAX : query.inputs.front().size();
+  uint64_t work = 0;
+  for (const Input& input : query.inputs) {
+    if (input.sorted != nullptr) work += kHeavyWork * WorkOf(*input.sorted, members_max);
+    if (input.plain != nullptr) work += kHeavyWork * WorkOf(*input.plain, members_max);
+  }
+  return work;
+}
+
 double Weighted(double score, double weight) {
   const double product = score * weight;
   return std::isnan(product) ? 0 : product;
@@ -215,10 +225,11 @@ std::vector<Scored> MembersOf(const Input& input) {
   return members;
 }
 
-std::vector<Scored> Unite(const Query& query) {
+std::vector<Scored> Unite(const CommandContext& ctx, const Query& query) {
   std::vector<Scored> result;
   Places places(query.inputs.back().size(), MemberHash{query.hash_seed});
   for (const Input& input : query.inputs) {
+    if (IsAbandoned(ctx)) return {};
     input.ForEach([&](const Unpacked& member, double score) {
       const double weighted = Weighted(score, input.weight);
       const auto [place, is_new] = places.try_emplace(member, result.size());
@@ -265,10 +276,11 @@ std::vector<Scored> Subtract(const Query& query) {
 }
 
 // In the order of a sorted set.
-std::vector<Scored> Compute(Query& query, Operation operation) {
-  std::vector<Scored> result = operation == Operation::kUnion   ? Unite(query)
+std::vector<Scored> Compute(const CommandContext& ctx, Query& query, Operation operation) {
+  std::vector<Scored> result = operation == Operation::kUnion   ? Unite(ctx, query)
                                : operation == Operation::kInter ? Intersect(query)
                                                                 : Subtract(query);
+  if (IsAbandoned(ctx)) return {};
   SortScored(result);
   return result;
 }
@@ -276,7 +288,8 @@ std::vector<Scored> Compute(Query& query, Operation operation) {
 void ReplyComputed(CommandContext& ctx, Operation operation) {
   Query query;
   if (!ReadQuery(ctx, operation, Form::kReply, query)) return;
-  const std::vector<Scored> result = Compute(query, operation);
+  if (Offloaded(ctx, WorkOfQuery(query, operation))) return;
+  const std::vector<Scored> result = Compute(ctx, query, operation);
   BeginElements(ctx, result.size(), query.with_scores);
   for (const Scored& scored : result) {
     if (query.with_scores == Scores::kYes && ctx.reply.version() > 2) ctx.reply.Array(2);
@@ -289,8 +302,9 @@ void ReplyComputed(CommandContext& ctx, Operation operation) {
 void StoreComputed(CommandContext& ctx, Operation operation, std::string_view event) {
   Query query;
   if (!ReadQuery(ctx, operation, Form::kStore, query)) return;
+  if (Offloaded(ctx, WorkOfQuery(query, operation))) return;
   query.keeps_nan_products = IsReplay(ctx.session);
-  auto result = MakeSortedSet(ctx, Compute(query, operation));
+  auto result = MakeSortedSet(ctx, Compute(ctx, query, operation));
   StoreSortedSet(ctx, ctx.argv[1], std::move(result), event,
                  query.counts || query.had_nan_product ? OnReplicated::kMembers : OnReplicated::kCommand);
 }
@@ -303,7 +317,7 @@ void ZInterStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kInter, "z
 void ZDiffStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kDiff, "zdiffstore"); }
 
 // Some members at a time, to stop soon when there are enough.
-[[gnu::flatten]] int64_t CountCommon(const Query& query) {
+[[gnu::flatten]] int64_t CountCommon(const Query& query, uint64_t tries_max = UINT64_MAX) {
   const int64_t limit = query.limit == 0 ? std::numeric_limits<int64_t>::max() : query.limit;
   std::array<Unpacked, store::kPrefetchMax> members;
   size_t gathered = 0;
@@ -316,7 +330,7 @@ void ZDiffStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kDiff, "zdi
   query.inputs.front().ForEach([&](const Unpacked& member, double) {
     members[gathered++] = member;
     if (gathered == members.size()) count_gathered();
-    return count < limit;
+    return count < limit && tries_max-- > 0;
   });
   count_gathered();
   return std::min(count, limit);
@@ -325,6 +339,10 @@ void ZDiffStore(CommandContext& ctx) { StoreComputed(ctx, Operation::kDiff, "zdi
 void ZInterCard(CommandContext& ctx) {
   Query query;
   if (!ReadQuery(ctx, Operation::kInter, Form::kCount, query)) return;
+  if (const uint64_t work = WorkOfQuery(query, Operation::kInter); IsLong(ctx, work)) {
+    const bool ends_soon = query.limit != 0 && CountCommon(query, ElementsToProbe(ctx) / kHeavyWork) == query.limit;
+    return ends_soon ? ctx.reply.Integer(query.limit) : Offload(ctx, work);
+  }
   const bool alike = query.inputs.back().size() / kPassedPerSearch < query.inputs.front().size();
   ctx.reply.Integer(query.limit == 0 && alike ? static_cast<int64_t>(Intersect(query).size()) : CountCommon(query));
 }

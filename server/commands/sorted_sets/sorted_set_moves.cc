@@ -121,6 +121,7 @@ void MoveSelection(CommandContext& ctx, const SortedSet& source, const Selection
       selection.scores ? source.InScores(*selection.scores) : store::RankRange{.first = 0, .last = source.size()};
   const uint64_t count = std::min(range.count(), static_cast<uint64_t>(selection.count));
   if (count == 0) return ctx.reply.NullArray();
+  if (Offloaded(ctx, 2 * kHeavyWork * WorkOf(source, count))) return;
   if (selection.highest) {
     const store::ElementTree::BackwardCursor last(source.elements().At(range.last - 1));
     return MoveMembers(ctx, CopyMembers(last, count), "zpopmax");

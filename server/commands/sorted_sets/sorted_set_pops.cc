@@ -63,6 +63,7 @@ void Pop(CommandContext& ctx, End end) {
   const EntryRef entry = ctx.FindForWrite(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kZset)) return;
   if (!entry || *count == 0) return ctx.reply.Array(0);
+  if (!one && Offloaded(ctx, kHeavyWork * WorkOf(*ValueOf<SortedSet>(entry), static_cast<uint64_t>(*count)))) return;
   (void)PopFrom(ctx, ctx.argv[1], entry, end, static_cast<uint64_t>(*count),
                 {.pairs = !one && ctx.reply.version() > 2});
 }
@@ -109,6 +110,7 @@ bool ReadMultiPop(CommandContext& ctx, size_t at, MultiPop& pop) {
 
 // Replicas are told which key it was; older ones do not know ZMPOP.
 void PopManyFrom(CommandContext& ctx, const MultiPop& pop, std::string_view key, EntryRef entry) {
+  if (Offloaded(ctx, kHeavyWork * WorkOf(*ValueOf<SortedSet>(entry), static_cast<uint64_t>(pop.count)))) return;
   const uint64_t popped =
       PopFrom(ctx, key, entry, pop.end, static_cast<uint64_t>(pop.count), {.tells_key = true, .pairs = true});
   ctx.Propagate({pop.end == End::kMin ? "ZPOPMIN" : "ZPOPMAX", key, NumberText(static_cast<int64_t>(popped))});

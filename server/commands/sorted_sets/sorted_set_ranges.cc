@@ -175,6 +175,7 @@ void ReplyRange(CommandContext& ctx, By by, Direction direction) {
   const SortedSet& set = *ValueOf<SortedSet>(entry);
   const RankRange range = query.Select(set);
   uint64_t left = range.count();
+  if (Offloaded(ctx, WorkOf(set, left))) return;
   BeginElements(ctx, left, query.with_scores);
   if (left == 0) return;
   if (query.reverse()) {
@@ -199,7 +200,9 @@ void ZRangeStore(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[2]);
   if (!CheckType(ctx, entry, store::Type::kZset)) return;
   const SortedSet* set = ValueOf<SortedSet>(entry);
-  auto result = set != nullptr ? set->CopyOfRange(query.Select(*set), SortedSetLimitsOf(ctx.config))
+  const RankRange range = set != nullptr ? query.Select(*set) : RankRange();
+  if (set != nullptr && Offloaded(ctx, kHeavyWork * WorkOf(*set, range.count()))) return;
+  auto result = set != nullptr ? set->CopyOfRange(range, SortedSetLimitsOf(ctx.config))
                                : std::make_unique<SortedSet>(0);
   const bool as_members = set != nullptr && query.DependsOnLayout(*set);
   StoreSortedSet(ctx, ctx.argv[1], std::move(result), "zrangestore",
@@ -229,11 +232,13 @@ void RemoveRange(CommandContext& ctx, By by, std::string_view event) {
   if (!entry) return ctx.reply.Integer(0);
   const RankRange range = query.Select(*ValueOf<SortedSet>(entry));
   if (range.empty()) return ctx.reply.Integer(0);
+  const bool removes_all = range.count() == entry.object()->size();
+  if (!removes_all && Offloaded(ctx, kHeavyWork * WorkOf(*ValueOf<SortedSet>(entry), range.count()))) return;
   if (query.DependsOnLayout(*ValueOf<SortedSet>(entry))) {
     ctx.Propagate({"ZREMRANGEBYRANK", key, NumberText(static_cast<int64_t>(range.first)),
                    NumberText(static_cast<int64_t>(range.last - 1))});
   }
-  if (range.count() == entry.object()->size()) {
+  if (removes_all) {
     ctx.db().Erase(key);
     ctx.CountAs(range.count());
     ctx.Notify('z', event, key);

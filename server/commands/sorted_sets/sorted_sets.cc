@@ -47,7 +47,7 @@ bool AddToSortedSet(CommandContext& ctx, const AddOptions& options, std::span<co
     const store::SortedSetLimits limits = SortedSetLimitsOf(ctx.config);
     set->Expect(scores.size(), set.creates() ? members[0].size() : 0, limits);
     bool last_had_its_score = false;
-    for (size_t i = 0; i < scores.size(); ++i) {
+    for (size_t i = 0; i < scores.size(); KeepAliveAt(ctx, i++)) {
       score = scores[i];
       // A program that writes a whole ranking again changes few of its scores.
       if (last_had_its_score && set->HasScore(members[i * member_step], score)) continue;
@@ -207,7 +207,7 @@ void ZRem(CommandContext& ctx) {
   if (!entry) return ctx.reply.Integer(0);
   Edit<SortedSet> set(ctx, key, entry);
   int64_t removed = 0;
-  for (std::string_view member : ctx.argv.subspan(2)) removed += set->Erase(member);
+  for (size_t i = 2; i < ctx.argv.size(); KeepAliveAt(ctx, i++)) removed += set->Erase(ctx.argv[i]);
   if (!set.Commit(removed)) return;
   if (removed > 0) ctx.Notify('z', "zrem", key);
   if (set.removed()) ctx.Notify('g', "del", key);
@@ -288,6 +288,7 @@ void ZRandMember(CommandContext& ctx) {
   const uint64_t size = set.size();
   const auto reply_at = [&](uint64_t rank) { ReplyElement(ctx, set.elements().At(rank).element(), scores); };
   if (one) return reply_at(ctx.keyspace.RandomBelow(size));
+  if (Offloaded(ctx, WorkOfRandomElements(set, count))) return;
   if (count < 0) {
     // The same member may come several times.
     BeginElements(ctx, static_cast<uint64_t>(-count), scores);
@@ -325,7 +326,7 @@ void ZScan(CommandContext& ctx) {
   if (!ReadElementScan(ctx, scan, "NOSCORES")) return;
   const SortedSet& set = *ValueOf<SortedSet>(entry);
   const bool large = set.encoding() == "skiplist";
-  ReplyElementScan(ctx, scan, [&](uint64_t position, int64_t& looked_at, int64_t& found) {
+  ReplyElementScan(ctx, set, scan, [&](uint64_t position, int64_t& looked_at, int64_t& found) {
     return set.Scan(position, [&](const uint8_t* element) {
       ++looked_at;
       store::IntScratch scratch;

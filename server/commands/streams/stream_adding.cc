@@ -133,6 +133,18 @@ bool ReadAddOrTrim(CommandContext& ctx, Adds adds, AddOrTrim& options) {
   return true;
 }
 
+bool OffloadedTrim(CommandContext& ctx, const Stream& stream, const AddOrTrim& options) {
+  const StreamTrim& trim = options.trim;
+  uint64_t count = trim.limit != 0 ? trim.limit : stream.size();
+  if (trim.by == StreamTrim::By::kLength)
+    count = std::min(count, stream.size() - std::min(stream.size(), trim.length_max));
+  const StreamId last = trim.by == StreamTrim::By::kId ? trim.id_min : store::kStreamIdMax;
+  const uint64_t work = WorkOfEntries(ctx, stream, {}, last, count);
+  constexpr uint64_t kSpeedOfWholeBlocks = 32;
+  const bool drops_blocks = options.references.value_or(References::kKeep) == References::kKeep;
+  return Offloaded(ctx, drops_blocks ? work / kSpeedOfWholeBlocks : work);
+}
+
 // What an XADD or XTRIM takes away, and the words for it that every replica knows.
 class Trimming {
  public:
@@ -219,6 +231,9 @@ void XAdd(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!CheckType(ctx, entry, store::Type::kStream)) return;
   if (!entry && options.no_create) return ctx.reply.Null();
+  // A repeated message changes a counter of the stream, and that would not be taken over.
+  const bool may_be_long = entry && options.trim.by != StreamTrim::By::kNothing && options.producer.empty();
+  if (may_be_long && OffloadedTrim(ctx, *ValueOf<Stream>(entry), options)) return;
 
   const Argv pairs = ctx.argv.subspan(options.id_at + 1);
   size_t bytes = 0;
@@ -268,6 +283,7 @@ void XTrim(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!CheckType(ctx, entry, store::Type::kStream)) return;
   if (!entry) return ctx.reply.Integer(0);
+  if (OffloadedTrim(ctx, *ValueOf<Stream>(entry), options)) return;
   Edit<Stream> stream(ctx, key, entry);
   const Trimming trimming(ctx.session, *stream, options);
   if (!stream.Commit(trimming.gone())) return;

@@ -189,7 +189,9 @@ void XAutoClaim(CommandContext& ctx) {
     }
   }
   if (!CheckType(ctx, entry, store::Type::kStream)) return;
-  if (RequireGroup(ctx, ValueOf<Stream>(entry), key, argv[2]) == nullptr) return;
+  const StreamGroup* known = RequireGroup(ctx, ValueOf<Stream>(entry), key, argv[2]);
+  if (known == nullptr) return;
+  if (Offloaded(ctx, kHeavyWork * WorkOfPending(std::min(static_cast<uint64_t>(count), known->pending_count())))) return;
 
   ctx.PropagateNothing();  // but for what is told below
   Edit<Stream> stream(ctx, key, entry);

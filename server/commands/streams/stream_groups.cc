@@ -139,6 +139,8 @@ void XGroupDelConsumer(CommandContext& ctx) {
   const std::string_view key = ctx.argv[2];
   const EntryRef entry = RequireStream(ctx, NeedsGroup::kYes);
   if (!entry) return;
+  const StreamConsumer* known = ValueOf<Stream>(entry)->FindGroup(ctx.argv[3])->FindConsumer(ctx.argv[4]);
+  if (known != nullptr && Offloaded(ctx, WorkOfPending(known->pending_count()))) return;
   Edit<Stream> stream(ctx, key, entry);
   StreamGroup& group = *stream->FindGroup(ctx.argv[3]);
   StreamConsumer* consumer = group.FindConsumer(ctx.argv[4]);
@@ -213,7 +215,11 @@ void ReplyWithPending(CommandContext& ctx, const StreamGroup& group, const Pendi
   const auto at = ctx.reply.Defer();
   int64_t told = 0;
   auto pending = StreamGroup::From(consumer != nullptr ? consumer->pending() : group.pending(), query.first);
-  for (; told < query.count && pending.valid(); pending.Next()) {
+  for (uint64_t probes_left = ElementsToProbe(ctx); told < query.count && pending.valid(); pending.Next()) {
+    if (probes_left-- == 0 && IsLong(ctx, WorkOfPending(group.pending_count()))) {
+      ctx.reply.Discard(at);
+      return Offload(ctx, WorkOfPending(group.pending_count()));
+    }
     const StreamId id = StreamGroup::IdOf(pending.element());
     if (id > query.last) break;
     const store::PendingEntry entry = consumer != nullptr ? *group.Find(id) : StreamGroup::Read(pending.element());

@@ -76,6 +76,7 @@ struct ReadOptions {
   struct From {
     StreamId after;
     bool is_new = false;
+    const Stream* stream = nullptr;  // until a stream is changed
   };
   std::vector<From> from;
 };
@@ -142,7 +143,7 @@ bool ReadFrom(CommandContext& ctx, const ReadOptions& options, size_t i, ReadOpt
   const std::string_view key = options.keys[i], id = ctx.argv[options.ids_at + i];
   const EntryRef entry = ctx.Find(key);
   if (!CheckType(ctx, entry, store::Type::kStream)) return false;
-  const Stream* stream = ValueOf<Stream>(entry);
+  const Stream* stream = from.stream = ValueOf<Stream>(entry);
   if (options.as_group &&
       RequireGroup(ctx, stream, key, options.group, " in XREADGROUP with GROUP option") == nullptr) {
     return false;
@@ -218,6 +219,34 @@ void Wait(CommandContext& ctx, const ReadOptions& options, int64_t retry_ms = 0)
                    .argv = argv});
 }
 
+// A command that might block is not offloaded.
+bool OffloadedRead(CommandContext& ctx, const ReadOptions& options) {
+  const uint64_t count = options.count != 0 ? options.count : options.budget.entries_max;
+  uint64_t work = 0;
+  for (const ReadOptions::From& from : options.from)
+    if (from.stream != nullptr) work += kHeavyWork * WorkOf(*from.stream, count);
+  if (!IsLong(ctx, work)) return false;
+
+  work = 0;
+  bool replies = !options.blocks;
+  for (const auto& [after, is_new, stream] : options.from) {
+    if (stream == nullptr || stream->size() == 0) continue;
+    const StreamGroup* group = options.as_group ? stream->FindGroup(options.group) : nullptr;
+    const bool reads_history = group != nullptr && !is_new;
+    if (reads_history || (group != nullptr && options.claim_idle_ms >= 0))
+      work += kHeavyWork * WorkOf(*stream, std::min(count, group->pending_count()));
+    const StreamId last_read = group != nullptr ? group->last_id() : after;
+    if (!reads_history) work += WorkOfEntries(ctx, *stream, last_read, store::kStreamIdMax, count);
+    replies |= reads_history || stream->top_id() > last_read;
+  }
+  if (!replies || !IsLong(ctx, work)) return false;
+  // XREAD counts each key twice, as in Redis, and the lookups of a worker do not count.
+  if (!options.as_group)
+    for (const std::string_view key : options.keys) ctx.FindUntouched(key);
+  Offload(ctx, work);
+  return true;
+}
+
 // ---- XREAD
 
 void XRead(CommandContext& ctx) {
@@ -227,6 +256,7 @@ void XRead(CommandContext& ctx) {
   for (size_t i = 0; i < options.keys.size(); ++i) {
     if (!ReadFrom(ctx, options, i, options.from[i])) return;
   }
+  if (OffloadedRead(ctx, options)) return;
   StreamsReply reply(ctx);
   for (size_t i = 0; i < options.keys.size() && options.budget.open(); ++i) {
     const Stream* stream = ValueOf<Stream>(ctx.FindUntouched(options.keys[i]));
@@ -382,6 +412,7 @@ void XReadGroup(CommandContext& ctx) {
   for (size_t i = 0; i < options.keys.size(); ++i) {
     if (!ReadFrom(ctx, options, i, options.from[i])) return;
   }
+  if (OffloadedRead(ctx, options)) return;
   ctx.PropagateNothing();  // but for what is told below
   StreamsReply reply(ctx);
   int64_t retry_ms = 0;
@@ -391,7 +422,8 @@ void XReadGroup(CommandContext& ctx) {
     if (!entry) continue;  // can expire between two looks only when the clock of the command moves, which it does not
     Edit<Stream> stream(ctx, key, entry);
     StreamGroup& group = *stream->FindGroup(options.group);
-    const auto [after, is_new] = options.from[i];
+    const StreamId after = options.from[i].after;
+    const bool is_new = options.from[i].is_new;
     if (!is_new) options.claim_idle_ms = -1;  // as in Redis CLAIM is over where somebody asks for history
     const std::vector<store::PendingEntry> claimed =
         is_new ? Claimable(ctx, options, *stream, group, retry_ms) : std::vector<store::PendingEntry>();

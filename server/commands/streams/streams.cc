@@ -72,6 +72,7 @@ void ReplyWithRange(CommandContext& ctx, size_t first_at, size_t last_at, Stream
   if (!CheckType(ctx, entry, store::Type::kStream)) return;
   if (!entry) return ctx.reply.Array(0);
   if (count == 0) return ctx.reply.NullArray();
+  if (Offloaded(ctx, WorkOfEntries(ctx, *ValueOf<Stream>(entry), first, last, static_cast<uint64_t>(count)))) return;
   const auto at = ctx.reply.Defer();
   int64_t told = 0;
   for (Stream::Reader reader(*ValueOf<Stream>(entry), first, last, direction); told != count && reader.Next(); ++told)

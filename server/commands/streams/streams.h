@@ -83,4 +83,13 @@ void PropagateGroupPosition(CommandContext& ctx, std::string_view key, const sto
 void PropagateNewConsumer(CommandContext& ctx, std::string_view key, const store::StreamGroup& group,
                           const store::StreamConsumer& consumer);
 
+// For reading at most `count` entries between two IDs. It searches the IDs only if the count alone would be long.
+inline uint64_t WorkOfEntries(const CommandContext& ctx, const store::Stream& stream, store::StreamId first,
+                              store::StreamId last, uint64_t count) {
+  const uint64_t work = kHeavyWork * WorkOf(stream, count);
+  return IsLong(ctx, work) ? std::min(work, kHeavyWork * WorkOf(stream, stream.EstimateCount(first, last))) : work;
+}
+
+inline uint64_t WorkOfPending(uint64_t count) { return count * kHeavyWork * kWorkPerElement; }
+
 }  // namespace tessera

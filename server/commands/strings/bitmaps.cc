@@ -68,8 +68,12 @@ struct RangeWords {
   bool in_bits = false;
 };
 
+// Counting or searching this many bits is one unit of work.
+constexpr uint64_t kBitsPerWork = 32;
+
 struct BitRange {
   uint64_t first, last;
+  uint64_t work() const { return (last - first) / kBitsPerWork; }
 };
 
 // Replies and returns false unless the last word is a unit.
@@ -111,6 +115,7 @@ void BitCount(CommandContext& ctx) {
   IntScratch scratch;
   const std::string_view bytes = entry.AsString(scratch);
   const auto range = ResolveOrdered(words, bytes.size());
+  if (range && Offloaded(ctx, range->work())) return;
   ctx.reply.Integer(range ? static_cast<int64_t>(store::CountBits(bytes, range->first, range->last)) : 0);
 }
 
@@ -132,8 +137,11 @@ void BitPos(CommandContext& ctx) {
   const std::string_view bytes = entry.AsString(scratch);
   const auto range = Resolve(words, bytes.size());
   if (!range) return ctx.reply.Integer(-1);
-  if (const auto found = store::FindBit(bytes, bit == 1, range->first, range->last))
+  const bool only_probes = IsLong(ctx, range->work());
+  const uint64_t last = only_probes ? range->first + ElementsToProbe(ctx) * kWorkPerElement * kBitsPerWork : range->last;
+  if (const auto found = store::FindBit(bytes, bit == 1, range->first, last))
     return ctx.reply.Integer(static_cast<int64_t>(*found));
+  if (only_probes) return Offload(ctx, range->work());
   // Behind the string there are zeros, unless the client said where to stop.
   ctx.reply.Integer(bit == 0 && argc < 5 ? static_cast<int64_t>(range->last + 1) : -1);
 }
@@ -163,6 +171,8 @@ void BitRangeIntArray(CommandContext& ctx) {
   const std::string_view bytes = entry ? entry.AsString(scratch) : std::string_view();
   auto range = ResolveOrdered(words, bytes.size());
   if (!range || limit == 0) return ctx.reply.Array(0);
+  const uint64_t offsets_max = std::min(range->last - range->first, static_cast<uint64_t>(limit));
+  if (Offloaded(ctx, range->work() + offsets_max * sizeof(int64_t))) return;
   const auto at = ctx.reply.Defer();
   int64_t count = 0;
   while (range->first <= range->last && !ctx.ReplyIsLost(count)) {
@@ -283,6 +293,7 @@ void BitOp(CommandContext& ctx) {
     EraseTarget(ctx, target);
     return ctx.reply.Integer(0);
   }
+  if (Offloaded(ctx, length / 2 * (sources.size() + 1))) return;
   const auto combine = [&](std::span<char> result) {
     for (size_t at = 0; at < length; at += kPieceBytes)
       CombinePieces(ctx.keyspace, *combination, sources, at, result.subspan(at, std::min(kPieceBytes, length - at)));

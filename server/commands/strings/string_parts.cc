@@ -76,6 +76,7 @@ void GetRange(CommandContext& ctx) {
   if (last < 0) last = std::max<int64_t>(last + length, 0);
   last = std::min(last, length - 1);
   if (first > last) return ctx.reply.Bulk({});
+  if (Offloaded(ctx, static_cast<uint64_t>(last - first))) return;
   ctx.reply.Bulk(value.substr(static_cast<size_t>(first), static_cast<size_t>(last - first + 1)));
 }
 
@@ -199,6 +200,7 @@ void Lcs(CommandContext& ctx) {
   if (__builtin_mul_overflow(a.size() + 1, b.size() + 1, &bytes) ||
       __builtin_mul_overflow(bytes, sizeof(uint32_t), &bytes) || bytes > static_cast<size_t>(StringBytesMax(ctx)))
     return ctx.reply.Error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
+  if (Offloaded(ctx, bytes)) return;
   ReplyLcs(ctx, a, b, options);
 }
 

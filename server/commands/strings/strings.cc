@@ -197,7 +197,7 @@ void GetEx(CommandContext& ctx) {
 template <typename Visit>
 bool ForEachKey(CommandContext& ctx, size_t step, Visit visit) {
   store::KeyRef keys[store::kPrefetchMax];
-  for (size_t at = 1; at < ctx.argv.size();) {
+  for (size_t at = 1, batch = 0; at < ctx.argv.size(); KeepAliveAt(ctx, batch++)) {
     size_t count = 0;
     for (size_t i = at; i < ctx.argv.size() && count < std::size(keys); i += step)
       keys[count++] = ctx.keyspace.Prepare(ctx.argv[i]);
