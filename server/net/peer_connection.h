@@ -37,6 +37,7 @@ class PeerConnection {
 
   // Output is buffered until the connection is established.
   void Send(std::string_view bytes) { link_->Send(bytes); }
+  void Send(protocol::OutputBuffer& bytes) { link_->Send(bytes); }
   void FinishSending() { link_->FinishSending(); }
   // Passes each of the next `count` replies to `on_reply`, after those that are awaited already.
   void Await(size_t count, OnReply on_reply);

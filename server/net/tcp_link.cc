@@ -305,6 +305,13 @@ std::shared_ptr<TcpLink> TcpLink::Adopt(Reactor& reactor, int fd, std::shared_pt
   return self;
 }
 
+void TcpLink::Send(protocol::OutputBuffer& bytes) {
+  if (impl_->dead) return;
+  Send(std::string_view());  // which arranges the flush
+  impl_->added += bytes.size();
+  impl_->out.Splice(bytes);
+}
+
 void TcpLink::Send(std::string_view bytes) {
   if (impl_->dead) return;
   const bool was_empty = impl_->out.empty();

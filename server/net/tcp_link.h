@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "protocol/error.h"
+#include "protocol/output_buffer.h"
 #include "server/net/byte_stream.h"
 
 namespace tessera {
@@ -42,6 +43,7 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
   ~TcpLink();
 
   void Send(std::string_view bytes);
+  void Send(protocol::OutputBuffer& bytes);  // takes them over without a copy
   size_t pending() const;  // bytes not yet handed to the kernel
   // Reports the size of the owner's buffer for incomplete messages, for EventLoop::link_bytes.
   void CountKeptInput(size_t bytes);

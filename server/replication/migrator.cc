@@ -14,14 +14,15 @@
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/offload/offloads.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 #include "server/replication/replication.h"
+#include "server/replication/restore_batch.h"
 #include "server/rows/command_table.h"
 #include "server/store/compressed_values.h"
 #include "server/store/keyspace.h"
 #include "server/values/back_lengths.h"
-#include "server/values/value_walk.h"
 
 namespace tessera {
 namespace {
@@ -39,6 +40,7 @@ struct Migrator::Job : std::enable_shared_from_this<Job> {
   uint64_t session_id = 0;                         // 0: nobody waits for the answer any more
   std::unique_ptr<PeerConnection> link;
   bool link_was_idle = false;
+  int connections = 0;
   std::unique_ptr<EventLoop::Timer> timer;  // while the deletion waits for the end of a pause
   std::deque<Awaited> awaited;
   // Of the request's keys, in its order. Sent ones are answered in the order of their sending.
@@ -113,6 +115,7 @@ PeerConnection::Events Migrator::EventsOf(Job& job) {
 }
 
 void Migrator::Connect(Job& job) {
+  ++job.connections;
   const Request& request = job.request;
   // The stall timeout comes first, and distinguishes a timeout from a refused connection.
   const int64_t timeout_ms = std::min<int64_t>(request.timeout_ms, INT32_MAX) + 1000;
@@ -142,7 +145,8 @@ void Migrator::SendPrelude(Job& job) {
     job.awaited.push_back(Job::Awaited::kSelect);
   }
   if (out.empty()) return SendKeys(job);
-  Send(job, out);
+  job.link->Send(out);
+  AwaitReplies(job);
 }
 
 void Migrator::SendKeysAfterCommit(Job& job) {
@@ -167,15 +171,16 @@ void Migrator::SendKeysAfterInfo(Job& job) {
 void Migrator::SendKeys(Job& job) {
   const Request& request = job.request;
   store::Database& db = services_.keyspace.db(request.db);
-  const int64_t now_ms = loop_.now().unix_ms;
-  services_.keyspace.SetNow(now_ms);
-  const std::string_view restore = services_.in_cluster() ? "RESTORE-ASKING" : "RESTORE";
-  std::string out, payload;
+  services_.keyspace.SetNow(loop_.now().unix_ms);
   std::vector<std::string_view> keys(request.keys.begin(), request.keys.end());
   if (!job.refused.empty()) {
     keys = std::exchange(job.refused, {});
     job.words = persistence::FieldExpiryWords::kValkey;
   }
+  const RestoreBatch::Form form = {services_.in_cluster() ? "RESTORE-ASKING" : "RESTORE", request.replace,
+                                   services_.config.rdbcompression, job.words, job.back_lengths};
+  const auto batch = std::make_shared<RestoreBatch>(services_.keyspace, form, services_.config.long_command_threshold,
+                                                    services_.offloads.memory_bound());
   for (const std::string_view key : keys) {
     const store::ExpansionScope scope(services_.keyspace);
     const store::EntryRef entry = db.Lookup(key, {store::Touch::kNo, store::Viewer::kClient});
@@ -183,28 +188,32 @@ void Migrator::SendKeys(Job& job) {
     if (const std::string_view error = store::ReadFromDisk(entry); !error.empty())
       return End(job.shared_from_this(), std::string(error));
     if (!job.back_lengths && job.answered == 0 && DependsOnBackLengths(entry.object())) return SendKeysAfterInfo(job);
-    payload.clear();
-    persistence::DumpWriter dump(&payload, services_.config.rdbcompression, job.words);
-    if (job.back_lengths) dump.SetBackLengths(*job.back_lengths);
-    TellEntry(entry, {.key = key}, dump);
-    dump.Finish();
-    // 0 would mean for ever.
-    const int64_t ttl_ms = entry.has_expiry() ? std::max<int64_t>(entry.expiry_ms() - now_ms, 1) : 0;
-    const std::string ttl = fmt::to_string(ttl_ms);
-    if (request.replace) {
-      protocol::AppendCommand({restore, key, ttl, payload, "REPLACE"}, &out);
-    } else {
-      protocol::AppendCommand({restore, key, ttl, payload}, &out);
-    }
+    batch->Add(entry);
     job.sent.push_back(key);
     job.awaited.push_back(Job::Awaited::kRestore);
   }
   if (job.awaited.empty()) return End(job.shared_from_this(), {});
-  Send(job, out);
+  if (batch->has_clones()) return SendAfterEncoding(job, batch);
+  job.link->Send(batch->commands());
+  AwaitReplies(job);
 }
 
-void Migrator::Send(Job& job, std::string_view commands) {
-  job.link->Send(commands);
+void Migrator::SendAfterEncoding(Job& job, const std::shared_ptr<RestoreBatch>& batch) {
+  const auto encode = [values = batch.get()] {
+    values->EncodeClones();
+    return false;
+  };
+  services_.offloads.workers().Run(encode, [this, batch, weak = job.weak_from_this(), connections = job.connections] {
+    services_.offloads.MeasureMemory();
+    const std::shared_ptr<Job> waiting = weak.lock();
+    // The job may have ended meanwhile, or have begun again on a new connection.
+    if (waiting == nullptr || waiting->link == nullptr || waiting->connections != connections) return;
+    waiting->link->Send(batch->commands());
+    AwaitReplies(*waiting);
+  });
+}
+
+void Migrator::AwaitReplies(Job& job) {
   job.link->Await(job.awaited.size(), [this, &job](const protocol::Reply& reply) {
     OnReply(job, reply.IsError(), reply.text);
     if (!job.awaited.empty()) return;

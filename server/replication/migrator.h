@@ -39,6 +39,8 @@
 
 namespace tessera {
 
+class RestoreBatch;
+
 class Migrator {
  public:
   // With synchronous replication, for keys of a migrating slot.
@@ -84,7 +86,8 @@ class Migrator {
   void SendKeysAfterCommit(Job& job);
   void SendKeysAfterInfo(Job& job);
   void SendKeys(Job& job);
-  void Send(Job& job, std::string_view commands);
+  void SendAfterEncoding(Job& job, const std::shared_ptr<RestoreBatch>& batch);
+  void AwaitReplies(Job& job);
   void OnReply(Job& job, bool is_error, std::string_view text);
   void OnClosed(Job& job);
   void End(const std::shared_ptr<Job>& job, std::string_view error);
