@@ -38,6 +38,14 @@ def test_with_every_value_on_disk(options, monkeypatch):
     compare(options, options.rounds // 20, cluster=False)
 
 
+@pytest.mark.long_form(10, rounds=12_000)
+@pytest.mark.parametrize("form", ["OFFLOAD", "COMPRESSION", "TIERING"])
+def test_with_every_command_offloaded(options, monkeypatch, form):
+    monkeypatch.setenv("TESSERA_TEST_OFFLOAD", "yes")
+    monkeypatch.setenv(f"TESSERA_TEST_{form}", "yes")
+    compare(options, options.rounds // 40, cluster=form == "OFFLOAD")
+
+
 @pytest.mark.extended
 @pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
 def test_two_servers(options):

@@ -77,8 +77,8 @@ class Server:
         _servers.append(self)
 
     def _from_environment(self):
-        """With these variables, every test runs with I/O threads however little there is to do, or with every value compressed
-        or on disk."""
+        """With these variables, every test runs with I/O threads however little there is to do, with every value compressed
+        or on disk, or with every command offloaded that can be."""
         options = {}
         if threads := os.environ.get("TESSERA_TEST_IO_THREADS"):
             options |= {"io-threads": threads, "io-threads-always-active": "yes"}
@@ -86,6 +86,8 @@ class Server:
             options |= {"value-compression": "yes", "value-compression-stress": "yes"}
         if os.environ.get("TESSERA_TEST_TIERING"):
             options |= {"tiering-dir": temporary_directory(), "tiering-stress": "yes"}
+        if os.environ.get("TESSERA_TEST_OFFLOAD"):
+            options |= {"long-command-threshold": 0}
         return options if "tessera" in os.path.basename(self.binary) else {}
 
     def __str__(self):
