@@ -501,20 +501,32 @@ void Database::NoteFeature(const KeyRef& key, const Feature* before, const Featu
 void Database::AnnounceWrite(const KeyRef& key, size_t offset, size_t length) {
   if (keyspace_.undo_log_ != nullptr) [[unlikely]]
     keyspace_.undo_log_->SaveRange(*this, Resolve(key), offset, length);
+  if (!keyspace_.has_snapshots()) [[likely]]
+    return;
+  const KeyRef ready = Resolve(key);
+  const EntryRef entry = Find(ready);
+  if (!entry || entry.encoding() != Encoding::kHeap) return;
+  SaveForSnapshots(ready);  // first, because it may freeze the string
+  const auto* string = static_cast<const HeapString*>(EntryValue::Of(entry.block()).pointer);
+  keyspace_.internals_->frozen_strings.AnnounceWrite(string, offset, length);
 }
 
 std::optional<std::span<char>> Database::ResizeString(const KeyRef& key, size_t length, GrowthRoom room,
                                                       ChangeKind kind) {
   const KeyRef ready = Resolve(key);
   StoreContext& context = this->context();
+  FrozenStrings& frozen = keyspace_.internals_->frozen_strings;
+  const HeapString* announced = frozen.TakeAnnounced();
   const EntryRef entry = FindLive(ready);
   if (entry && entry.encoding() == Encoding::kHeap && !entry.is_compressed()) {
     BeforeChange(ready);
     EntryValue value = EntryValue::Of(entry.block());
     auto* string = static_cast<HeapString*>(value.pointer);
-    if (length > string->capacity || string->other_holders > 0) {
+    const bool pages_are_saved = string == announced && length >= string->size && frozen.AreOnlyHoldersOf(string);
+    if (length > string->capacity || (string->other_holders > 0 && !pages_are_saved)) {
       const bool ahead = length > string->capacity && room == GrowthRoom::kAhead;
-      string = GrowHeapString(context, string, std::max<size_t>(ahead ? GrowthCapacity(length) : length, string->size));
+      const size_t capacity = std::max<size_t>(ahead ? GrowthCapacity(length) : length, string->size);
+      string = pages_are_saved ? frozen.Grow(context, string, capacity) : GrowHeapString(context, string, capacity);
       if (string == nullptr) return std::nullopt;
       memcpy(const_cast<uint8_t*>(PartsOf(entry.block()).value), &string, sizeof(string));
       NoteSize(context, ready, 0, string->capacity);

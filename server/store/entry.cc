@@ -312,13 +312,15 @@ HeapString* NewHeapString(StoreContext& context, size_t size, size_t capacity) {
 }
 
 HeapString* GrowHeapString(StoreContext& context, HeapString* string, size_t capacity) {
-  if (string->other_holders > 0) {
-    HeapString* copy = NewHeapString(context, string->size, capacity);
-    if (copy == nullptr) return nullptr;
-    memcpy(copy->data(), string->data(), string->size);
-    FreeHeapString(context, string);
-    return copy;
-  }
+  if (string->other_holders == 0) return ReallocateHeapString(context, string, capacity);
+  HeapString* copy = NewHeapString(context, string->size, capacity);
+  if (copy == nullptr) return nullptr;
+  memcpy(copy->data(), string->data(), string->size);
+  FreeHeapString(context, string);
+  return copy;
+}
+
+HeapString* ReallocateHeapString(StoreContext& context, HeapString* string, size_t capacity) {
   const size_t old_bytes = malloc_usable_size(string);
   auto* grown = static_cast<HeapString*>(realloc(static_cast<void*>(string), sizeof(HeapString) + capacity));
   if (grown == nullptr) return nullptr;

@@ -82,7 +82,7 @@ class Object {
 };
 
 // A string (or key) too long for the arena. Others beside its entry may hold it (a copy of the key, a snapshot): it is
-// replaced instead of changed then.
+// replaced instead of changed then, except as frozen_string.h describes.
 struct HeapString {
   size_t size : 48;
   uint16_t readers;  // the holders that are not keys; no bit field, because a worker may be reading `size`

@@ -155,6 +155,8 @@ void OverwriteValue(uint8_t* block, const EntryValue& value);
 // them and returns a copy.
 HeapString* NewHeapString(StoreContext& context, size_t size, size_t capacity);
 HeapString* GrowHeapString(StoreContext& context, HeapString* string, size_t capacity);
+// Grows it for all of its holders. The caller gives them the new address.
+HeapString* ReallocateHeapString(StoreContext& context, HeapString* string, size_t capacity);
 // One holder more, who calls FreeHeapString too; false when there are too many.
 bool HoldHeapString(HeapString* string);
 void FreeHeapString(StoreContext& context, HeapString* string);

@@ -210,7 +210,8 @@ class Database {
   [[nodiscard]] std::optional<std::span<char>> ResizeString(const KeyRef& key, size_t length,
                                                             GrowthRoom room = GrowthRoom::kAhead,
                                                             ChangeKind kind = ChangeKind::kModified);
-  // Call it before ResizeString if only these bytes and the new ones will change. An undo log then saves no others.
+  // Call it before ResizeString if only these bytes and the new ones will change. An undo log or a snapshot then
+  // saves no others.
   void AnnounceWrite(const KeyRef& key, size_t offset, size_t length);
   // Takes over a value that is not a string.
   // `replacing`: what it is when the key exists.
@@ -575,6 +576,7 @@ class Keyspace {
  private:
   friend class CompactionPass;
   friend class Database;
+  friend class FrozenString;
   friend class Snapshot;
   friend class StagedKeys;
   friend class UndoLog;

@@ -13,6 +13,7 @@
 
 #include "server/store/context.h"
 #include "server/store/expiry_queue.h"
+#include "server/store/frozen_string.h"
 #include "server/store/keyspace.h"
 #include "server/store/table.h"
 
@@ -138,6 +139,7 @@ struct Keyspace::Internals {
   };
 
   StoreContext context;
+  FrozenStrings frozen_strings;
   std::vector<Grave> graveyard;
   uint64_t doomed_keys = 0;
   size_t doomed_bytes = 0;  // about

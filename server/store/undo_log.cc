@@ -102,6 +102,7 @@ bool UndoLog::Restore(Saved& saved) {
     case Saved::Kind::kRange:
       break;
   }
+  db.AnnounceWrite(saved.key, saved.offset, saved.bytes.size());
   const std::optional<std::span<char>> bytes = db.ResizeString(saved.key, saved.old_length);
   if (bytes) std::ranges::copy(saved.bytes, bytes->subspan(saved.offset).begin());
   return bytes.has_value();
