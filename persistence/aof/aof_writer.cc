@@ -60,18 +60,18 @@ void AofCommandWriter::String(const EntryHeader& header, std::string_view value)
   Expiry(header);
 }
 
-bool AofCommandWriter::StringStep(const EntryHeader& header, std::string_view value) {
+bool AofCommandWriter::PiecewiseStringStep(const EntryHeader& header, size_t size, const ReadPiece& read) {
   constexpr size_t kBytesPerStep = 256 << 10;
   if (told_ == 0) {
     AppendNumberLine('*', 3, out_);
     AppendWord("SET", out_);
     AppendWord(header.key, out_);
-    AppendNumberLine('$', value.size(), out_);
+    AppendNumberLine('$', size, out_);
   }
-  const std::string_view piece = value.substr(told_, kBytesPerStep);
+  const std::string_view piece = read(told_, std::min(size - told_, kBytesPerStep));
   out_->append(piece);
   told_ += piece.size();
-  if (told_ < value.size()) return true;
+  if (told_ < size) return true;
   told_ = 0;
   out_->append("\r\n");
   Expiry(header);

@@ -20,7 +20,7 @@ class AofCommandWriter final : public SnapshotVisitor {
   explicit AofCommandWriter(std::string* out) : out_(out) {}
   void Database(uint32_t index, uint64_t key_count, uint64_t expiring_count) override;
   void String(const EntryHeader& header, std::string_view value) override;
-  bool StringStep(const EntryHeader& header, std::string_view value) override;
+  bool PiecewiseStringStep(const EntryHeader& header, size_t size, const ReadPiece& read) override;
   void BeginList(const EntryHeader& header, uint64_t count) override;
   void BeginSet(const EntryHeader& header, uint64_t count) override;
   void Item(std::string_view value) override;

@@ -94,32 +94,33 @@ void RdbValueWriter::String(const EntryHeader& header, std::string_view value) {
   AppendString(value);
 }
 
-bool RdbValueWriter::StringStep(const EntryHeader& header, std::string_view value) {
+bool RdbValueWriter::PiecewiseStringStep(const EntryHeader& header, size_t size, const ReadPiece& read) {
   constexpr size_t kBytesPerStep = 64 << 10;
   auto& [compressed, looked_at, told] = long_string_;
-  if (compress_ && looked_at < value.size() && value.size() <= std::numeric_limits<uint32_t>::max()) {
-    const std::string_view piece = value.substr(looked_at, kBytesPerStep);
+  if (compress_ && looked_at < size && size <= std::numeric_limits<uint32_t>::max()) {
+    const std::string_view piece = read(looked_at, std::min(size - looked_at, kBytesPerStep));
     LzfCompressPiece(piece, &compressed);
     looked_at += piece.size();
     if (compressed.size() < looked_at) return true;
     compressed.clear();  // gains nothing
-    looked_at = value.size();
+    looked_at = size;
     return true;
   }
   Record record(this);
-  const std::string_view text = compressed.empty() ? value : compressed;
+  const size_t total = compressed.empty() ? size : compressed.size();
   if (told == 0) {
     Begin(header, kRdbTypeString, 0);
     if (!compressed.empty()) {
       AppendByte(0xc3);
       AppendLength(compressed.size());
     }
-    AppendLength(value.size());
+    AppendLength(size);
   }
-  const std::string_view piece = text.substr(told, kBytesPerStep);
-  out_->append(piece);
-  told += piece.size();
-  if (told < text.size()) return true;
+  const size_t length = std::min(total - told, kBytesPerStep);
+  out_->append(compressed.empty() ? read(told, length) : std::string_view(compressed).substr(told, length));
+  told += length;
+  if (told < total) return true;
+  std::string().swap(compressed);  // an assignment would keep its memory
   long_string_ = {};
   return false;
 }

@@ -24,7 +24,7 @@ enum class FieldExpiryWords : uint8_t { kRedis, kValkey, kNone };
 class RdbValueWriter : public SnapshotVisitor {
  public:
   void String(const EntryHeader& header, std::string_view value) final;
-  bool StringStep(const EntryHeader& header, std::string_view value) final;
+  bool PiecewiseStringStep(const EntryHeader& header, size_t size, const ReadPiece& read) final;
   void BeginList(const EntryHeader& header, uint64_t count) final;
   void BeginSet(const EntryHeader& header, uint64_t count) final;
   void Item(std::string_view value) final;

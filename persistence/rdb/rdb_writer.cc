@@ -7,7 +7,11 @@
 namespace tessera::persistence {
 
 void RdbWriter::Appended(size_t begin) {
-  if (checksum_) crc_ = Crc64(crc_, std::string_view(out()).substr(begin));
+  if (checksum_ && !defers_checksum_) crc_ = Crc64(crc_, std::string_view(out()).substr(begin));
+}
+
+void RdbWriter::SumOutput() {
+  if (checksum_ && defers_checksum_) crc_ = Crc64(crc_, out());
 }
 
 void RdbWriter::Header(const RdbInfo& info) {
@@ -82,6 +86,7 @@ void RdbWriter::End() {
     Record record(this);
     AppendByte(kRdbEof);
   }
+  SumOutput();
   AppendLittleEndian(checksum_ ? crc_ : uint64_t{0}, 8);
 }
 

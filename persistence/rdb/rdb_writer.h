@@ -54,11 +54,17 @@ class RdbWriter final : public RdbValueWriter {
   void Database(uint32_t index, uint64_t key_count, uint64_t expiring_count) override;
   void End();
 
+  // Summing many records at once is faster. Call DeferChecksum first, with empty output. Then call SumOutput each time
+  // before all output is drained, except after End.
+  void DeferChecksum() { defers_checksum_ = true; }
+  void SumOutput();
+
  private:
   void Prefix(const EntryHeader& header, uint8_t type) override;
   void Appended(size_t begin) override;
 
   bool checksum_;
+  bool defers_checksum_ = false;
   uint64_t crc_ = 0;
 };
 

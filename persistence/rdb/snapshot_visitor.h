@@ -15,6 +15,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -112,8 +113,13 @@ class SnapshotVisitor {
 
   virtual void String(const EntryHeader& header, std::string_view value) = 0;
   // The same for a long string, in several calls that each do a bounded part of the work; false when it is told.
-  virtual bool StringStep(const EntryHeader& header, std::string_view value) {
-    String(header, value);
+  bool StringStep(const EntryHeader& header, std::string_view value) {
+    return PiecewiseStringStep(header, value.size(), [value](size_t at, size_t n) { return value.substr(at, n); });
+  }
+  // The same for a string that is not in one place. A piece stays valid until the next one is read.
+  using ReadPiece = std::function<std::string_view(size_t offset, size_t length)>;
+  virtual bool PiecewiseStringStep(const EntryHeader& header, size_t size, const ReadPiece& read) {
+    String(header, read(0, size));
     return false;
   }
 
