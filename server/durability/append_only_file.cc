@@ -100,9 +100,9 @@ Error AppendOnlyFile::Start() {
   const auto format = BaseFormat();
   std::string base;
   if (log.empty()) {
-    SnapshotJob job(keyspace_, BaseOptions(format), [&](std::string chunk) { base += chunk; });
-    job.RunToEnd();
-    if (auto status = job.status(); !status.ok()) return fmt::format("Cannot create an AOF base: {}", status.text());
+    const auto status =
+        SnapshotJob::RunToEnd(keyspace_, BaseOptions(format), [&](std::string_view chunk) { base += chunk; });
+    if (!status.ok()) return fmt::format("Cannot create an AOF base: {}", status.text());
   }
   auto increment = log.StartAppending(base, format);
   if (!increment.ok())
@@ -364,10 +364,10 @@ persistence::AofBaseFormat AppendOnlyFile::BaseFormat() const {
   return rdb ? persistence::AofBaseFormat::kRdb : persistence::AofBaseFormat::kCommands;
 }
 
-SnapshotJob::Options AppendOnlyFile::BaseOptions(persistence::AofBaseFormat format) const {
-  SnapshotJob::Options options = RdbOptions(config_, keyspace_, server_state_, stream_, now_s());
+SnapshotOptions AppendOnlyFile::BaseOptions(persistence::AofBaseFormat format) const {
+  SnapshotOptions options = RdbOptions(config_, keyspace_, server_state_, stream_, now_s());
   options.info.aof_base = true;
-  if (format == persistence::AofBaseFormat::kCommands) options.format = SnapshotJob::Format::kCommands;
+  if (format == persistence::AofBaseFormat::kCommands) options.format = SnapshotFormat::kCommands;
   return options;
 }
 
@@ -432,11 +432,10 @@ Error AppendOnlyFile::RewriteNow() {
   }
   BeginRewrite(std::move(files->increment));
   persistence::Status status;
-  SnapshotJob job(keyspace_, BaseOptions(rewrite_format_), [&](std::string chunk) {
+  const auto made = SnapshotJob::RunToEnd(keyspace_, BaseOptions(rewrite_format_), [&](std::string_view chunk) {
     if (status.ok()) status = files->base->Append(chunk);
   });
-  job.RunToEnd();
-  RewriteEnded(FinishRewriteOf(**log_, job.status().ok() ? status : job.status(), rewrite_format_));
+  RewriteEnded(FinishRewriteOf(**log_, made.ok() ? status : made, rewrite_format_));
   return figures_.aof_last_bgrewrite_ok ? Error() : "the append-only file has no complete base";
 }
 

@@ -154,7 +154,7 @@ class AppendOnlyFile final : private StreamSink {
   void RewriteEnded(const persistence::Result<uint64_t>& base_bytes);
   int64_t RewriteRetryS(bool urgent) const;
   persistence::AofBaseFormat BaseFormat() const;
-  SnapshotJob::Options BaseOptions(persistence::AofBaseFormat format) const;
+  SnapshotOptions BaseOptions(persistence::AofBaseFormat format) const;
   int64_t now_s() const;
 
   EventLoop& loop_;

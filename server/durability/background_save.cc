@@ -9,7 +9,7 @@ namespace tessera {
 std::unique_ptr<BackgroundSave> BackgroundSave::ToReplacedFile(DiskThread& disk, persistence::FileSystem& files,
                                                                const std::string& path, const std::string& temporary,
                                                                store::Keyspace& keyspace,
-                                                               const SnapshotJob::Options& options, Ended ended) {
+                                                               const SnapshotOptions& options, Ended ended) {
   auto target = std::make_shared<Target>();
   const auto create = [target, &files, path, temporary] {
     auto file = persistence::AtomicFile::Create(files, path, temporary);
@@ -28,7 +28,7 @@ std::unique_ptr<BackgroundSave> BackgroundSave::ToReplacedFile(DiskThread& disk,
 
 std::unique_ptr<BackgroundSave> BackgroundSave::ToNewFile(DiskThread& disk, persistence::FileSystem& files,
                                                           const std::string& path, store::Keyspace& keyspace,
-                                                          const SnapshotJob::Options& options, Ended ended) {
+                                                          const SnapshotOptions& options, Ended ended) {
   auto target = std::make_shared<Target>();
   const auto create = [target, &files, path] {
     auto file = files.Open(path, persistence::OpenMode::kCreate);
@@ -41,7 +41,7 @@ std::unique_ptr<BackgroundSave> BackgroundSave::ToNewFile(DiskThread& disk, pers
 }
 
 std::unique_ptr<BackgroundSave> BackgroundSave::ToFile(DiskThread& disk, std::shared_ptr<persistence::File> file,
-                                                       store::Keyspace& keyspace, const SnapshotJob::Options& options,
+                                                       store::Keyspace& keyspace, const SnapshotOptions& options,
                                                        Ended ended) {
   auto target = std::make_shared<Target>();
   target->file = std::move(file);
@@ -50,12 +50,13 @@ std::unique_ptr<BackgroundSave> BackgroundSave::ToFile(DiskThread& disk, std::sh
 }
 
 BackgroundSave::BackgroundSave(DiskThread& disk, std::shared_ptr<Target> target, store::Keyspace& keyspace,
-                               const SnapshotJob::Options& options, Ended ended)
+                               const SnapshotOptions& options, Ended ended)
     : disk_(disk),
       target_(std::move(target)),
       ended_(std::move(ended)),
       self_(std::make_shared<BackgroundSave*>(this)),
-      job_(std::make_unique<SnapshotJob>(keyspace, options, [this](std::string chunk) { Write(std::move(chunk)); })) {}
+      job_(std::make_unique<SnapshotJob>(&disk.reactor(), keyspace, options,
+                                         [this](std::string_view chunk) { Write(chunk); })) {}
 
 BackgroundSave::~BackgroundSave() {
   *self_ = nullptr;
@@ -69,6 +70,7 @@ BackgroundSave::~BackgroundSave() {
 }
 
 void BackgroundSave::Detach() {
+  job_->EndThread();
   while (job_->Step()) {
   }
   is_detached_ = job_->complete();
@@ -89,12 +91,11 @@ void BackgroundSave::Target::Write(const std::string& chunk, bool is_last) {
   failed = true;
 }
 
-void BackgroundSave::Write(std::string chunk) {
+void BackgroundSave::Write(std::string_view chunk) {
   const size_t bytes = chunk.size();
   const bool last = job_->complete();
   const persistence::Status made = last ? job_->status() : persistence::Status();
-  if (chunk.capacity() > bytes + bytes / 8) chunk.shrink_to_fit();  // the budget counts only its size
-  const std::weak_ptr weak = unwritten_.emplace_back(std::make_shared<std::string>(std::move(chunk)));
+  const std::weak_ptr weak = unwritten_.emplace_back(std::make_shared<std::string>(chunk));
   disk_.Run(
       [target = target_, weak, last, made] {
         const std::shared_ptr shared = weak.lock();

@@ -1,4 +1,4 @@
-// One snapshot on its way into a file: made in slices on the loop, written and synced on the disk thread.
+// One snapshot on its way into a file: made by a SnapshotJob, written and synced on the disk thread.
 // Destroying it early gives the file up: a replaced file stays as it was, unless the replacing had begun
 // (DiskThread::Drain tells when it is certain).
 #pragma once
@@ -24,15 +24,15 @@ class BackgroundSave {
   // Written beside `path` and renamed over it when complete.
   static std::unique_ptr<BackgroundSave> ToReplacedFile(DiskThread& disk, persistence::FileSystem& files,
                                                         const std::string& path, const std::string& temporary,
-                                                        store::Keyspace& keyspace, const SnapshotJob::Options& options,
+                                                        store::Keyspace& keyspace, const SnapshotOptions& options,
                                                         Ended ended);
   // Written and synced. The caller removes the file.
   static std::unique_ptr<BackgroundSave> ToNewFile(DiskThread& disk, persistence::FileSystem& files,
                                                    const std::string& path, store::Keyspace& keyspace,
-                                                   const SnapshotJob::Options& options, Ended ended);
+                                                   const SnapshotOptions& options, Ended ended);
   // Written and synced; what becomes of the file is the caller's business.
   static std::unique_ptr<BackgroundSave> ToFile(DiskThread& disk, std::shared_ptr<persistence::File> file,
-                                                store::Keyspace& keyspace, const SnapshotJob::Options& options,
+                                                store::Keyspace& keyspace, const SnapshotOptions& options,
                                                 Ended ended);
   // A slice of work on the loop; true while more can be done at once.
   bool Step() { return job_->Step(); }
@@ -60,9 +60,9 @@ class BackgroundSave {
     void Write(const std::string& chunk, bool is_last);
   };
   BackgroundSave(DiskThread& disk, std::shared_ptr<Target> target, store::Keyspace& keyspace,
-                 const SnapshotJob::Options& options, Ended ended);
+                 const SnapshotOptions& options, Ended ended);
   void OnFileCreated();
-  void Write(std::string chunk);
+  void Write(std::string_view chunk);
   void End(const persistence::Status& status);
 
   DiskThread& disk_;

@@ -306,13 +306,12 @@ Error Durability::Save() {
   auto file = persistence::AtomicFile::Create(files_, config_.dbfilename, temporary);
   persistence::Status status = file.ok() ? persistence::Status() : file.status();
   if (status.ok()) {
-    const SnapshotJob::Options options =
+    const SnapshotOptions options =
         OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
-    SnapshotJob job(services_.keyspace, options, [&](std::string chunk) {
+    const persistence::Status made = SnapshotJob::RunToEnd(services_.keyspace, options, [&](std::string_view chunk) {
       if (status.ok()) status = file->Append(chunk);
     });
-    job.RunToEnd();
-    if (status.ok()) status = job.status();
+    if (status.ok()) status = made;
     if (status.ok()) status = file->Commit();
   }
   save_reason_ = SaveReason::kCommand;
@@ -377,7 +376,7 @@ void Durability::BeginSave(SaveReason reason) {
   save_again_ = last_save_had_no_file_ = false;
   save_started_s_ = loop_.now().mono_ms() / 1000;
   dirty_at_save_start_ = services_.stats.dirty;
-  SnapshotJob::Options options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
+  SnapshotOptions options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
   // FLUSHALL is not in the stream yet. A replica that started from this file would continue with all the old keys gone.
   if (reason == SaveReason::kFlush) options.info.replication_id = {};
   // A name of its own: of a save that was given up the disk thread may still hold the file.

@@ -8,9 +8,9 @@
 
 namespace tessera {
 
-SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keyspace& keyspace,
-                                const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
-  SnapshotJob::Options options;
+SnapshotOptions RdbOptions(const config::Config& config, const store::Keyspace& keyspace,
+                           const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
+  SnapshotOptions options;
   options.rdb = {.compress = config.rdbcompression, .checksum = config.rdbchecksum};
   options.rdb.back_lengths = ConfiguredBackLengths(config);
   options.key_delay_us = config.rdb_key_save_delay;
@@ -32,9 +32,9 @@ SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keysp
   return options;
 }
 
-SnapshotJob::Options OwnFileOptions(const config::Config& config, const store::Keyspace& keyspace,
-                                    const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
-  SnapshotJob::Options options = RdbOptions(config, keyspace, server_state, stream, now_s);
+SnapshotOptions OwnFileOptions(const config::Config& config, const store::Keyspace& keyspace,
+                               const ServerState& server_state, const ReplicationStream& stream, int64_t now_s) {
+  SnapshotOptions options = RdbOptions(config, keyspace, server_state, stream, now_s);
   if (!keyspace.hidden_slots().any()) return options;
   options.slot_filter = [hidden = keyspace.hidden_slots()](uint16_t slot) { return !hidden.contains(slot); };
   options.info.replication_id = {};

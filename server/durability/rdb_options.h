@@ -12,12 +12,12 @@ namespace tessera {
 class ServerState;
 
 // Of the dataset as it is now: to be used at once, as it refers to texts of `server_state`.
-SnapshotJob::Options RdbOptions(const config::Config& config, const store::Keyspace& keyspace,
-                                const ServerState& server_state, const ReplicationStream& stream, int64_t now_s);
+SnapshotOptions RdbOptions(const config::Config& config, const store::Keyspace& keyspace,
+                           const ServerState& server_state, const ReplicationStream& stream, int64_t now_s);
 
 // A file of the server's own leaves out keys whose slots are not here yet, and then nobody may go on from it. Replicas,
 // and the log that goes on with them, need them.
-SnapshotJob::Options OwnFileOptions(const config::Config& config, const store::Keyspace& keyspace,
-                                    const ServerState& server_state, const ReplicationStream& stream, int64_t now_s);
+SnapshotOptions OwnFileOptions(const config::Config& config, const store::Keyspace& keyspace,
+                               const ServerState& server_state, const ReplicationStream& stream, int64_t now_s);
 
 }  // namespace tessera

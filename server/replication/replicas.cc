@@ -81,8 +81,8 @@ class Replicas::Snapshot {
   Snapshot(Replicas& owner, std::vector<Session*> targets, bool diskless) : owner_(owner) {
     for (Session* session : targets) targets_.push_back(session->id);
     Services& services = owner.services_;
-    SnapshotJob::Options options = RdbOptions(services.config, services.keyspace, services.server_state, owner.stream_,
-                                              owner.loop_.now().unix_s());
+    SnapshotOptions options = RdbOptions(services.config, services.keyspace, services.server_state, owner.stream_,
+                                         owner.loop_.now().unix_s());
     const Contents contents(*targets.front()->replica);
     options.rdb.field_expiry = contents.field_expiry;
     options.rdb.producers = contents.producers;
@@ -107,7 +107,7 @@ class Replicas::Snapshot {
     if (diskless) {
       end_mark_ = RandomId();
       for (Session* session : targets) AppendImage(*session, fmt::format("$EOF:{}\r\n", end_mark_));
-      job_ = std::make_unique<SnapshotJob>(services.keyspace, options, [this](std::string chunk) {
+      job_ = std::make_unique<SnapshotJob>(&owner.loop_, services.keyspace, options, [this](std::string_view chunk) {
         job_->Consumed(chunk.size());
         ForEachTarget([&](Session& session) { AppendImage(session, chunk); });
       });

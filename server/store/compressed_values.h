@@ -161,6 +161,11 @@ class CompressedCopy {
   // The object must have a FlatForm.
   void Assign(const Object& object);
 
+  // For a thread that expands it with its own copy of the dictionary. Without a dictionary, the frame is plain.
+  std::shared_ptr<const Dictionary> dictionary() const { return dictionary_; }
+  std::string_view frame() const { return frame_; }
+  const FlatForm* form() const { return form_; }
+
  private:
   std::shared_ptr<Dictionary> dictionary_;
   const FlatForm* form_;

@@ -1,5 +1,5 @@
 // One helper thread for calls that block on the disk (fsync, writing snapshots), so that the loop never does.
-// Jobs run in order; each completion runs on the loop's thread.
+// Each snapshot also has one for its encoder. Jobs run in order; each completion runs on the loop's thread.
 #pragma once
 
 #include <chrono>
@@ -28,6 +28,7 @@ class DiskThread {
   bool DrainFor(std::chrono::microseconds limit);
   // Jobs are numbered from 1. Returns 0 while none runs.
   uint64_t RunningJob();
+  Reactor& reactor() const { return reactor_; }
 
  private:
   void Work();

@@ -246,17 +246,18 @@ void SlotExports::OnSubcommand(Job& job, std::string_view word, std::string_view
 void SlotExports::StartSnapshot(Job& job) {
   Change(job, State::kSnapshot);
   AcknowledgeIfDue(job);  // Valkey takes nothing before it has seen one
-  SnapshotJob::Options options;
-  options.format = SnapshotJob::Format::kCommands;
+  SnapshotOptions options;
+  options.format = SnapshotFormat::kCommands;
   options.checksums = false;
   options.functions = false;
   options.budget.others_share = 1;  // a node that is busy gets relief only when the slots have left
   options.slot_filter = [&job](uint16_t slot) { return job.record->slots.test(slot); };
-  job.snapshot = std::make_unique<SnapshotJob>(services_.keyspace, options, [this, &job](const std::string& chunk) {
+  const auto send = [this, &job](std::string_view chunk) {
     job.snapshot->Consumed(chunk.size());
     Send(job, chunk);
     AcknowledgeIfDue(job);
-  });
+  };
+  job.snapshot = std::make_unique<SnapshotJob>(&loop_, services_.keyspace, options, send);
   stream_.SetListener(this);
 }
 
