@@ -62,6 +62,16 @@ bool IsNewerThanWritten(std::string_view payload) {
   return version > kRdbVersionWritten;
 }
 
+std::optional<uint64_t> StringBytesIn(std::string_view payload) {
+  constexpr std::string_view kCompressedString("\0\xc3", 2);
+  if (!payload.starts_with(kCompressedString[0])) return std::nullopt;
+  if (!payload.starts_with(kCompressedString)) return payload.size();
+  RdbCursor cursor(payload, kCompressedString.size(), 0);
+  uint64_t compressed = 0, length = 0;
+  const bool is_read = cursor.Length(&compressed) == RdbGot::kOk && cursor.Length(&length) == RdbGot::kOk;
+  return is_read ? std::min<uint64_t>(length, UINT32_MAX) : 0;
+}
+
 DumpRead ReadFunctionsDump(std::string_view payload, std::vector<std::string>* libraries, bool verify_checksum) {
   std::string_view body;
   if (!CheckFooter(payload, verify_checksum, &body).empty()) return DumpRead::kBadFooter;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,6 +36,8 @@ class DumpWriter final : public RdbValueWriter {
 
 // Of a payload that is whole: servers that read most of what DumpWriter writes may refuse it.
 bool IsNewerThanWritten(std::string_view payload);
+// About how long the string in a payload is after decompression, or nothing for another type. Nothing is checked.
+std::optional<uint64_t> StringBytesIn(std::string_view payload);
 
 enum class DumpRead {
   kOk,

@@ -151,11 +151,13 @@ void ArGrep(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!CheckType(ctx, entry, store::Type::kArray)) return;
   if (!entry) return ctx.reply.Array(0);
-  if (Offloaded(ctx, WorkOfIndexes(*ValueOf<Array>(entry), from, to))) return;
+  const uint64_t work = WorkOfIndexes(*ValueOf<Array>(entry), from, to);
+  uint64_t probes_left = search.limit < entry.object()->size() ? ElementsToProbe(ctx) / kHeavyWork : 0;
   const auto begin = ctx.reply.Defer();
   int64_t told = 0;
   for (Array::Reader at(*ValueOf<Array>(entry), from, to);
        static_cast<uint64_t>(told) < search.limit && !ctx.ReplyIsLost(told) && at.Next();) {
+    if (probes_left-- == 0 && OffloadedAfterProbe(ctx, begin, work)) return;
     store::IntScratch scratch;
     if (!search.Fits(at.value().Text(scratch))) continue;
     search.with_values ? ReplyElement(ctx, at) : ReplyIndex(ctx, at.index());

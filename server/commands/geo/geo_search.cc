@@ -192,8 +192,10 @@ std::string Contradiction(const CommandContext& ctx, const Query& query) {
 
 uint64_t WorkOfSearch(const Query& query, const auto& spans) {
   uint64_t candidates = 0;
-  for (const ScoreSpan& span : spans)
-    candidates += query.set->InScores({.min = static_cast<double>(span.first), .max = static_cast<double>(span.end)}).count();
+  for (const ScoreSpan& span : spans) {
+    const store::ScoreRange scores = {.min = static_cast<double>(span.first), .max = static_cast<double>(span.end)};
+    candidates += query.set->InScores(scores).count();
+  }
   return kHeavyWork * WorkOf(*query.set, candidates) + candidates * query.shape.vertices.size();
 }
 

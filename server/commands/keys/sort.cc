@@ -118,12 +118,13 @@ bool ReadRequest(CommandContext& ctx, MayStore may_store, Request& request) {
 }
 
 // `count` elements from the one at `first` on, in the value's own order.
-std::vector<Element> ElementsOf(const store::Object* source, uint64_t first, uint64_t count) {
+std::vector<Element> ElementsOf(CommandContext& ctx, const store::Object* source, uint64_t first, uint64_t count) {
   std::vector<Element> elements;
   if (count == 0) return elements;
   IntScratch scratch;
   elements.reserve(count);
   const auto take = [&](const store::Unpacked& value) {
+    KeepAliveAt(ctx, elements.size());
     elements.push_back(
         {.text = std::string(value.Text(scratch)), .score = value.AsDouble(), .number = value.is_integer()});
   };
@@ -297,11 +298,11 @@ void SortEntry(CommandContext& ctx, Request& request, EntryRef entry) {
   std::string_view error;
   if (as_it_is) {
     const bool backwards = request.descending && !is_set;
-    elements = ElementsOf(source, backwards ? size - first - wanted : first, wanted);
+    elements = ElementsOf(ctx, source, backwards ? size - first - wanted : first, wanted);
     if (backwards) std::reverse(elements.begin(), elements.end());
     chosen = elements;
   } else {
-    elements = ElementsOf(source, 0, size);
+    elements = ElementsOf(ctx, source, 0, size);
     const bool is_long = source != nullptr && IsLong(ctx, WorkOfSort(request, *source));
     const bool is_large_set = source != nullptr && source->encoding() == "hashtable";  // Weigh may free the source
     if (!Weigh(ctx, request, elements, error))

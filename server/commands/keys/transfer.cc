@@ -287,8 +287,7 @@ class RestoreTask final : public OffloadTask {
 
 // The elements of a payload are not known yet, and it may be compressed.
 uint64_t WorkOfPayload(std::string_view payload) {
-  const bool is_string = payload.starts_with('\0');
-  return payload.size() * (is_string ? 1 : 2 * kHeavyWork);
+  return persistence::StringBytesIn(payload).value_or(payload.size() * 2 * kHeavyWork);
 }
 
 void Restore(CommandContext& ctx) {

@@ -101,7 +101,7 @@ void LInsert(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!entry) return ctx.reply.Integer(0);
   if (!CheckType(ctx, entry, store::Type::kList)) return;
-  // A small list may change its encoding even if the pivot is missing, and that would not be taken over.
+  // A small list may change its encoding even if the pivot is missing. On a worker, that change would be lost.
   const List& before = *ValueOf<List>(entry);
   if (before.encoding() != "listpack" && OffloadedSearch(ctx, before, {ctx.argv[3]})) return;
   store::PackBuffer pivot;

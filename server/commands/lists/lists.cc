@@ -95,7 +95,7 @@ void Push(CommandContext& ctx, Side side, Missing missing) {
   uint64_t bytes = 0;
   for (std::string_view value : values) bytes += value.size();
   list->Grow(bytes, values.size(), ListLimitsOf(ctx.config));
-  for (std::string_view value : values) list->Push(side, value);
+  for (size_t i = 0; i < values.size(); KeepAliveAt(ctx, i++)) list->Push(side, values[i]);
   const auto length = static_cast<int64_t>(list->size());
   if (!list.Commit(values.size())) return;
   ctx.Notify('l', side == Side::kHead ? "lpush" : "rpush", key);

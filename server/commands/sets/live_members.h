@@ -19,9 +19,13 @@ inline store::EntryRef DeleteDueMembers(CommandContext& ctx, std::string_view ke
   if (!entry || store::CompressedValues::FirstElementExpiryMs(entry) == store::kNoExpiry) [[likely]]
     return entry;
   if (entry.type() != store::Type::kSet || IsReplay(ctx.session)) return entry;
-  constexpr size_t kOthersAtOnce = 100;
-  (void)ctx.db().ExpireElements(key, members.empty() ? SIZE_MAX : kOthersAtOnce, members);
-  return ctx.db().Peek(key);
+  constexpr size_t kOthersAtOnce = 100, kMembersPerStep = 100'000;
+  for (;; ServeBusIfDue(ctx)) {
+    const uint64_t size = entry.object()->size();
+    (void)ctx.db().ExpireElements(key, members.empty() ? kMembersPerStep : kOthersAtOnce, members);
+    entry = ctx.db().Peek(key);
+    if (!entry || !members.empty() || size - entry.object()->size() < kMembersPerStep) return entry;
+  }
 }
 
 inline store::EntryRef FindSetForWrite(CommandContext& ctx, std::string_view key, Argv members = {}) {

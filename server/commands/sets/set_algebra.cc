@@ -304,7 +304,8 @@ void SUnionCard(CommandContext& ctx) {
   std::optional<CountQuery> query = ReadCountQuery(ctx, true);
   if (!query) return;
   std::erase(query->sets, nullptr);
-  if (Offloaded(ctx, WorkOfUnion(query->sets, static_cast<uint64_t>(query->limit)))) return;
+  const bool walks = query->approximate || query->sets.size() > 1;
+  if (walks && Offloaded(ctx, WorkOfUnion(query->sets, static_cast<uint64_t>(query->limit)))) return;
   ctx.reply.Integer(query->approximate ? EstimateUnion(query->sets, query->limit)
                                        : CountUnion(ctx, query->sets, query->limit));
 }

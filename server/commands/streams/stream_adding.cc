@@ -231,7 +231,7 @@ void XAdd(CommandContext& ctx) {
   const EntryRef entry = ctx.FindForWrite(key);
   if (!CheckType(ctx, entry, store::Type::kStream)) return;
   if (!entry && options.no_create) return ctx.reply.Null();
-  // A repeated message changes a counter of the stream, and that would not be taken over.
+  // A repeated message changes a counter of the stream. On a worker, that change would be lost.
   const bool may_be_long = entry && options.trim.by != StreamTrim::By::kNothing && options.producer.empty();
   if (may_be_long && OffloadedTrim(ctx, *ValueOf<Stream>(entry), options)) return;
 

@@ -149,7 +149,7 @@ void XClaim(CommandContext& ctx) {
     consumer.active_ms = ctx.now.unix_ms;
     ReplyClaimed(ctx, *stream, id, options.answer);
     ++claimed;
-    ++changes;
+    KeepAliveAt(ctx, changes++);
     if (!restores) PropagateDelivery(ctx, key, group, text, *pending);
     position_untold = false;
   }
@@ -191,7 +191,11 @@ void XAutoClaim(CommandContext& ctx) {
   if (!CheckType(ctx, entry, store::Type::kStream)) return;
   const StreamGroup* known = RequireGroup(ctx, ValueOf<Stream>(entry), key, argv[2]);
   if (known == nullptr) return;
-  if (Offloaded(ctx, kHeavyWork * WorkOfPending(std::min(static_cast<uint64_t>(count), known->pending_count())))) return;
+  const uint64_t work = kHeavyWork * WorkOfPending(std::min(static_cast<uint64_t>(count), known->pending_count()));
+  if (IsLong(ctx, work)) {
+    TouchConsumer(ctx, key, argv[2], argv[3]);
+    return Offload(ctx, work);
+  }
 
   ctx.PropagateNothing();  // but for what is told below
   Edit<Stream> stream(ctx, key, entry);

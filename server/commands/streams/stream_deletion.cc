@@ -31,7 +31,7 @@ void XDel(CommandContext& ctx) {
   if (!ReadIds(ctx, ctx.argv.subspan(2), ids)) return;
   Edit<Stream> stream(ctx, key, entry);
   StreamChanges changes(*stream);
-  for (const StreamId id : ids) (void)changes.Delete(id);
+  for (size_t i = 0; i < ids.size(); KeepAliveAt(ctx, i++)) (void)changes.Delete(ids[i]);
   if (!stream.Commit(changes.deleted())) return;
   if (changes.deleted() > 0) ctx.Notify('t', "xdel", key);
   ctx.reply.Integer(static_cast<int64_t>(changes.deleted()));

@@ -167,7 +167,7 @@ void XAck(CommandContext& ctx) {
   int64_t removed = 0;
   for (const std::string_view text : ctx.argv.subspan(3)) {
     (void)ParseStreamId(text, 0, StreamIdForm::kExact, id);
-    removed += group.Remove(id);
+    if (group.Remove(id)) KeepAliveAt(ctx, static_cast<size_t>(removed++));
   }
   if (!stream.CommitInternal(removed)) return;
   ctx.reply.Integer(removed);
@@ -216,10 +216,7 @@ void ReplyWithPending(CommandContext& ctx, const StreamGroup& group, const Pendi
   int64_t told = 0;
   auto pending = StreamGroup::From(consumer != nullptr ? consumer->pending() : group.pending(), query.first);
   for (uint64_t probes_left = ElementsToProbe(ctx); told < query.count && pending.valid(); pending.Next()) {
-    if (probes_left-- == 0 && IsLong(ctx, WorkOfPending(group.pending_count()))) {
-      ctx.reply.Discard(at);
-      return Offload(ctx, WorkOfPending(group.pending_count()));
-    }
+    if (probes_left-- == 0 && OffloadedAfterProbe(ctx, at, WorkOfPending(group.pending_count()))) return;
     const StreamId id = StreamGroup::IdOf(pending.element());
     if (id > query.last) break;
     const store::PendingEntry entry = consumer != nullptr ? *group.Find(id) : StreamGroup::Read(pending.element());

@@ -233,16 +233,21 @@ bool OffloadedRead(CommandContext& ctx, const ReadOptions& options) {
     if (stream == nullptr || stream->size() == 0) continue;
     const StreamGroup* group = options.as_group ? stream->FindGroup(options.group) : nullptr;
     const bool reads_history = group != nullptr && !is_new;
-    if (reads_history || (group != nullptr && options.claim_idle_ms >= 0))
+    if (const StreamConsumer* consumer = reads_history ? group->FindConsumer(options.consumer) : nullptr)
+      work += kHeavyWork * WorkOf(*stream, std::min<uint64_t>(count, consumer->pending_count()));
+    if (group != nullptr && !reads_history && options.claim_idle_ms >= 0)
       work += kHeavyWork * WorkOf(*stream, std::min(count, group->pending_count()));
     const StreamId last_read = group != nullptr ? group->last_id() : after;
     if (!reads_history) work += WorkOfEntries(ctx, *stream, last_read, store::kStreamIdMax, count);
     replies |= reads_history || stream->top_id() > last_read;
   }
   if (!replies || !IsLong(ctx, work)) return false;
-  // XREAD counts each key twice, as in Redis, and the lookups of a worker do not count.
-  if (!options.as_group)
-    for (const std::string_view key : options.keys) ctx.FindUntouched(key);
+  for (const std::string_view key : options.keys) {
+    if (options.as_group)
+      TouchConsumer(ctx, key, options.group, options.consumer);
+    else
+      ctx.FindUntouched(key);  // XREAD counts each key twice, as in Redis, and the lookups of a worker do not count
+  }
   Offload(ctx, work);
   return true;
 }

@@ -92,4 +92,7 @@ inline uint64_t WorkOfEntries(const CommandContext& ctx, const store::Stream& st
 
 inline uint64_t WorkOfPending(uint64_t count) { return count * kHeavyWork * kWorkPerElement; }
 
+// Call it before Offload. Renewing a consumer's time is no change of its key, so on a worker that could be lost.
+void TouchConsumer(CommandContext& ctx, std::string_view key, std::string_view group, std::string_view consumer);
+
 }  // namespace tessera

@@ -97,6 +97,13 @@ store::StreamConsumer& SeeConsumer(StreamGroup& group, std::string_view name, in
   return *consumer;
 }
 
+void TouchConsumer(CommandContext& ctx, std::string_view key, std::string_view group, std::string_view consumer) {
+  Edit<Stream> stream(ctx, key);
+  store::StreamConsumer* known = stream->FindGroup(group)->FindConsumer(consumer);
+  if (known != nullptr && !IsNobody(*known)) known->seen_ms = ctx.now.unix_ms;
+  (void)stream.CommitInternal(0);
+}
+
 const StreamGroup* RequireGroup(CommandContext& ctx, const Stream* stream, std::string_view key, std::string_view group,
                                 std::string_view suffix) {
   const StreamGroup* found = stream != nullptr ? stream->FindGroup(group) : nullptr;

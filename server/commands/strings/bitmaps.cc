@@ -138,7 +138,8 @@ void BitPos(CommandContext& ctx) {
   const auto range = Resolve(words, bytes.size());
   if (!range) return ctx.reply.Integer(-1);
   const bool only_probes = IsLong(ctx, range->work());
-  const uint64_t last = only_probes ? range->first + ElementsToProbe(ctx) * kWorkPerElement * kBitsPerWork : range->last;
+  const uint64_t bits_to_probe = ElementsToProbe(ctx) * kWorkPerElement * kBitsPerWork;
+  const uint64_t last = only_probes ? range->first + bits_to_probe : range->last;
   if (const auto found = store::FindBit(bytes, bit == 1, range->first, last))
     return ctx.reply.Integer(static_cast<int64_t>(*found));
   if (only_probes) return Offload(ctx, range->work());
@@ -172,10 +173,12 @@ void BitRangeIntArray(CommandContext& ctx) {
   auto range = ResolveOrdered(words, bytes.size());
   if (!range || limit == 0) return ctx.reply.Array(0);
   const uint64_t offsets_max = std::min(range->last - range->first, static_cast<uint64_t>(limit));
-  if (Offloaded(ctx, range->work() + offsets_max * sizeof(int64_t))) return;
+  const uint64_t work = range->work() + offsets_max * sizeof(int64_t);
+  if (IsLong(ctx, range->work())) return Offload(ctx, work);
   const auto at = ctx.reply.Defer();
   int64_t count = 0;
   while (range->first <= range->last && !ctx.ReplyIsLost(count)) {
+    if (static_cast<uint64_t>(count) == ElementsToProbe(ctx) && OffloadedAfterProbe(ctx, at, work)) return;
     const auto found = store::FindBit(bytes, bit, range->first, range->last);
     if (!found) break;
     ctx.reply.Integer(static_cast<int64_t>(*found));

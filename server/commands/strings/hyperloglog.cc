@@ -103,9 +103,9 @@ void PfAdd(CommandContext& ctx) {
 
 // Merges all keys of `keys` that exist. Replies and returns false when one is not a HyperLogLog or corrupt.
 bool Merge(CommandContext& ctx, Argv keys, hll::Registers& registers, bool& any_dense) {
-  for (std::string_view key : keys) {
+  for (size_t i = 0; i < keys.size(); KeepAliveAt(ctx, i++)) {
     const store::ExpansionScope scope(ctx.keyspace);
-    const EntryRef entry = ctx.Find(key);
+    const EntryRef entry = ctx.Find(keys[i]);
     if (!entry) continue;
     IntScratch scratch;
     std::string_view value;

@@ -62,6 +62,15 @@ inline uint64_t ElementsToProbe(const CommandContext& ctx) {
   return static_cast<uint64_t>(ctx.config.long_command_threshold) / (kHeavyWork * kWorkPerElement);
 }
 
+// Offloaded for such a search, if it has begun its reply at `begin`.
+[[nodiscard]] inline bool OffloadedAfterProbe(CommandContext& ctx, const protocol::ReplyWriter::Deferred& begin,
+                                              uint64_t work) {
+  if (!IsLong(ctx, work)) return false;
+  ctx.reply.Discard(begin);
+  Offload(ctx, work);
+  return true;
+}
+
 // For a loop that stays on the main thread, such as one over millions of arguments. It serves the cluster bus now and
 // then, so that the node is not failed over. `step` counts from 0.
 inline void KeepAliveAt(const CommandContext& ctx, size_t step) {
