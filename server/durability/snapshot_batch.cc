@@ -108,7 +108,6 @@ bool SnapshotBatch::Read(Position& position, Item& item) const {
     return true;
   }
   const Value& value = values_[position.value++];
-  // The string's own size shares a word with a count that the loop changes.
   if (value.held != nullptr) item.text = {value.held->data(), record.text_bytes};
   item.frozen = value.frozen.get();
   item.object = value.object.get();

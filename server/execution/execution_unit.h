@@ -38,7 +38,7 @@ class ExecutionUnit {
     if (--depth_ == 0 && pending_count_ != 0) Emit();
   }
 
-  bool has_audience() const;
+  bool has_audience() const;  // replicas, the AOF or a migration
   // Adds a command to what the unit propagates; outside of a unit it enters the stream at once.
   void Propagate(int db, std::span<const std::string_view> command, Audience audience = Audience::kAll);
 

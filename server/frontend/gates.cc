@@ -320,7 +320,8 @@ bool Gates::AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv
 
 [[gnu::noinline]] bool Gates::WaitsForLongCommand(Session& session, const CommandRow& row, Argv argv, int64_t now_us) {
   if (session.kind != SessionKind::kNormal || session.via_proxy_port) return false;
-  std::optional<Obstacle> obstacle = services_.offloads.ObstacleTo(session, footprints_.Of(session, row, argv));
+  std::optional<Obstacle> obstacle =
+      services_.offloads.ObstacleTo(session, row, argv, footprints_.Of(session, row, argv));
   return obstacle && services_.clients.held().Hold(session, *std::move(obstacle), now_us);
 }
 
@@ -375,7 +376,8 @@ std::optional<Obstacle> Gates::ObstacleToKeys(const Session& session, const Foot
 
 bool Gates::MustWait(const Session& session, const CommandRow& row, Argv argv, int64_t now_us) {
   return IsPaused(session, row, argv, now_us / 1000) || AwaitsNewPrimary(session, row, argv) ||
-         (AreKeysBusy() && MustWaitForKeys(session, row, argv));
+         (AreKeysBusy() && MustWaitForKeys(session, row, argv)) ||
+         (services_.offloads.is_busy() && services_.offloads.DelaysBlockedClient(footprints_.Of(session, row, argv)));
 }
 
 bool Gates::HoldImportBack(Session& source, int64_t now_us) {

@@ -289,7 +289,7 @@ constexpr MetricRow kStats[] = {
     {"long_commands_in_progress",
      kGauge,
      [](Source s) { return Uint(s.services.offloads.size()); },
-     {"long_commands_in_progress", "Long commands that run or wait for their turn."}},
+     {"long_commands_in_progress", "Long commands that run or wait for a worker."}},
     {"dropped_snapshots",
      kCounter,
      Count<&Stats::dropped_snapshots>,

@@ -100,7 +100,7 @@ void ForwardedSession::Run(ReadBuffers& buffers) {
   if (is_open() || scheduled_) return;
   // The client has gone. As on a direct connection, the requests that it has sent are executed unless they must wait.
   if (session_.offload != nullptr) services_.offloads.OnEndOfInput(session_, /*reads_replies=*/false);
-  if (AwaitsThisNode()) return;
+  if (OutlastsClient()) return;
   if (session_.is_blocked() || session_.out.size() < kWindowBytes) return End(Frame::kClose);
   Resume();
 }
@@ -128,6 +128,11 @@ bool ForwardedSession::AwaitsThisNode() const {
   if (session_.offload != nullptr || services_.clients.held().WaitsFor(session_, Obstacle::Reason::kLongCommand))
     return true;
   return services_.value_waits != nullptr && services_.value_waits->IsWaiting(session_);
+}
+
+// A blocking command would pop an element for nobody, and a step of a transaction needs its entry node.
+bool ForwardedSession::OutlastsClient() const {
+  return AwaitsThisNode() && !(conditions_ && conditions_->lock) && !session_.last_command->has(kBlocking);
 }
 
 bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
@@ -265,6 +270,11 @@ bool ForwardedSession::TakeLock() {
   if (conditions_->lock->mode == transactions::Mode::kWrite &&
       services_.clients.writes_paused(links_.loop().now().mono_ms()))
     return true;
+  if (conditions_->lock->mode == transactions::Mode::kWrite && conditions_->waits_since_ms == 0 &&
+      shell.participant().HeldLock(transaction_id_) == nullptr) {
+    if (const auto obstacle = services_.offloads.ObstacleToLocking(conditions_->lock->slots))
+      return !services_.clients.held().Hold(session_, *obstacle, links_.loop().now().mono_us);
+  }
   if (!shell.participant().Lock(transaction_id_, *conditions_->lock)) {
     session_.blocked.kind = BlockKind::kProxy;
     if (conditions_->waits_since_ms == 0) conditions_->waits_since_ms = links_.loop().now().mono_ms();
@@ -304,6 +314,7 @@ bool ForwardedSession::TryLock() {
   const bool writes = lock.mode == transactions::Mode::kWrite;
   if (!shell.Unavailability(lock.mode).empty()) return true;
   if (writes && services_.clients.writes_paused(links_.loop().now().mono_ms())) return false;
+  if (writes && services_.offloads.ObstacleToLocking(lock.slots)) return false;
   transactions::Participant& participant = shell.participant();
   const bool is_granted =
       extends ? participant.TryExtend(transaction_id_, lock.slots) : participant.TryLock(transaction_id_, lock);
@@ -567,7 +578,7 @@ void ForwardedSession::OnSignal(Frame frame) {
   }
 }
 
-void ForwardedSession::OnClosed(Frame how) { session_.is_blocked() && !AwaitsThisNode() ? End(how) : Resume(); }
+void ForwardedSession::OnClosed(Frame how) { session_.is_blocked() && !OutlastsClient() ? End(how) : Resume(); }
 
 bool ForwardedSession::IsSettled() const {
   if (delegate_ != nullptr && delegate_->is_running()) return false;

@@ -64,6 +64,7 @@ class ForwardedSession final : public SessionLink,
   };
 
   bool MayRun() const;
+  bool OutlastsClient() const;
   bool AwaitsThisNode() const;  // for a long command, or for values from tiering-dir
   size_t ExecuteInput(ReadBuffers& buffers);
   // Returns false if the request is postponed.

@@ -14,13 +14,11 @@
 namespace tessera {
 namespace {
 
-// A batch thread does not preempt the loop when it wakes up. With less niceness, the loop often waits for the end of
-// a worker's time slice. With more, other processes would starve the workers, and queries would time out.
-void LowerThreadPriority() {
-  constexpr int kNiceness = 10;
+// A batch thread does not preempt the loop when it wakes up.
+void LowerThreadPriority(int niceness) {
   const sched_param none{};
   sched_setscheduler(0, SCHED_BATCH, &none);
-  setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + kNiceness);
+  setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + niceness);
 }
 
 }  // namespace
@@ -90,7 +88,7 @@ void Workers::Stop() {
 
 void Workers::Work() {
   pthread_setname_np(pthread_self(), "worker");
-  LowerThreadPriority();
+  LowerThreadPriority(niceness_);
   for (std::unique_lock lock(mutex_);;) {
     wake_.wait(lock, [this] { return stopping_ || (!waiting_.empty() && running_ < running_max_); });
     if (stopping_) return;

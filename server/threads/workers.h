@@ -20,7 +20,10 @@ class EventLoop;
 class Workers {
  public:
   // `on_job_ended` is called on the loop after one or more jobs have ended.
-  Workers(EventLoop& loop, std::function<void()> on_job_ended) : loop_(loop), on_job_ended_(std::move(on_job_ended)) {}
+  // With less than the default niceness, the loop often waits for the end of a worker's time slice. With more, other
+  // processes would starve the workers, and queries would time out.
+  Workers(EventLoop& loop, std::function<void()> on_job_ended, int niceness = 10)
+      : loop_(loop), on_job_ended_(std::move(on_job_ended)), niceness_(niceness) {}
   Workers(const Workers&) = delete;
   ~Workers() { Stop(); }
 
@@ -54,6 +57,7 @@ class Workers {
 
   EventLoop& loop_;
   const std::function<void()> on_job_ended_;
+  const int niceness_;
   std::function<size_t()> count_;
   uint64_t jobs_started_ = 0;
   std::vector<std::thread> threads_;

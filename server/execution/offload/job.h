@@ -37,13 +37,17 @@ class ArgumentsCopy {
 };
 
 struct OffloadJob : std::enable_shared_from_this<OffloadJob> {
-  enum class State : uint8_t { kQueued, kHasTurn, kRunning, kDone };
+  enum class State : uint8_t { kQueued, kAdmitted, kRunning, kDone };
   enum class Lock : uint8_t { kNone, kLongStrings, kAllKeys };
 
   Obstacle own_obstacle() const { return {Obstacle::Reason::kWorker, std::to_string(number)}; }
   Obstacle lock_obstacle() const { return {Obstacle::Reason::kLongCommand, std::to_string(number)}; }
   bool Reads(int key_db, std::string_view key) const {
     return key_db == db && (keys.contains(key) || task->ReadsOtherKey(key));
+  }
+  bool MustYieldToWritersOf(const OffloadJob& other) const {
+    return lock != Lock::kNone && other.lock != Lock::kNone &&
+           std::ranges::any_of(keys, [&other](const std::string& key) { return other.keys_of_writers.contains(key); });
   }
 
   uint64_t number = 0;
@@ -52,7 +56,8 @@ struct OffloadJob : std::enable_shared_from_this<OffloadJob> {
   uint64_t work = 0;
   bool writes = false;
   bool is_forgotten = false, is_unwanted = false;
-  // A woken request may not come back for long, because another gate holds it. It then loses its turn and its lock.
+  int64_t input_ended_us = 0;
+  // A woken request may not come back for long, because another gate holds it. It then loses its worker and its lock.
   int64_t woken_us = 0;  // 0: it waits here
   bool is_absent = false;
 
@@ -65,6 +70,7 @@ struct OffloadJob : std::enable_shared_from_this<OffloadJob> {
   std::set<std::string, std::less<>> keys;
   Lock lock = Lock::kNone;
   bool has_waiting_writer = false;
+  std::set<std::string, std::less<>> keys_of_writers;
   bool keys_have_changed = false;
   bool began_on_replica = false;
 };

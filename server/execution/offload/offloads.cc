@@ -21,19 +21,33 @@
 namespace tessera {
 namespace {
 
-constexpr size_t kTurnsMax = 4;
+constexpr size_t kAdmittedMax = 4;
 constexpr int kPostponedAttemptsMax = 2;
 constexpr int kAbsenceMs = 100;
+// After the end of its input, a client has either gone or waits for the reply. The two look the same.
+constexpr int64_t kReadAfterInputUs = 10'000'000;
 // Growing vectors and hash tables need this multiple of a command's work at most.
 constexpr size_t kMemoryPerWork = 8, kMemoryPerTask = 256 << 10;
 // A write to a string that a worker reads would copy it on the loop. From this size on, the writer waits instead.
 constexpr size_t kLockedStringBytesMin = 1 << 20;
 
 // SORT and GEORADIUS write only if they have a destination.
-bool ChangesKeys(const CommandContext& ctx) {
-  if (!ctx.row.has(kWrite)) return false;
-  const RequestKeys keys(ctx.row, ctx.argv);
-  return ctx.row.keys.size() == 1 || keys.end() - keys.begin() > 1;
+bool ChangesKeys(const CommandRow& row, Argv argv) {
+  const bool may_lack_destination = row.has(kMovableKeys) && row.keys.size() > 2;
+  return row.has(kWrite) && (!may_lack_destination || std::ranges::distance(RequestKeys(row, argv)) > 1);
+}
+
+void NoteKeys(CommandContext& ctx, OffloadJob& job) {
+  job.db = ctx.session.db;
+  job.keys.clear();
+  for (const RequestKey& key : RequestKeys(ctx.row, ctx.argv)) {
+    const store::EntryRef entry = ctx.db().Lookup(key.name, {.touch = store::Touch::kNo});
+    if (!job.keys.emplace(key.name).second || !entry) continue;
+    job.memory_bound.Add(entry.TotalBytes());  // the task keeps the value if the key loses it
+    if (entry.type() == store::Type::kString && entry.string_length() >= kLockedStringBytesMin)
+      job.lock = OffloadJob::Lock::kLongStrings;
+  }
+  if (job.writes) job.lock = OffloadJob::Lock::kAllKeys;
 }
 
 }  // namespace
@@ -47,8 +61,9 @@ Offloads::Offloads(EventLoop& loop, const Services& services)
       queries_(services.queries),
       buffers_(services.buffers),
       meter_(services.memory),
-      workers_(loop, [] {}) {
-  workers_.SetCount([] { return kTurnsMax + 1; });  // one more for MIGRATE
+      workers_(loop, [] {}, /*niceness=*/0) {
+  // The workers have a full share of the processor, because writers may be waiting for them.
+  workers_.SetCount([] { return kAdmittedMax + 1; });  // one more for MIGRATE
   loop.Every(kAbsenceMs, [this] { SkipAbsentClients(); });
 }
 
@@ -78,14 +93,21 @@ void Offloads::Run(CommandContext& ctx, uint64_t work, const MakeTask& make_task
   if (ctx.session.offload == nullptr) Enqueue(ctx.session, 1);
   Job& job = *ctx.session.offload;
   job.work = work;
-  job.writes = ChangesKeys(ctx);
-  GiveTurns();
+  job.writes = ChangesKeys(ctx.row, ctx.argv);
+  Admit();
   Wait(ctx);
   if (job.state == Job::State::kQueued) return;
-  // This takes note of the memory that the keys do not explain without any task.
+  // Eviction must know how much memory is used outside the keyspace while no task runs.
   if (*memory_bound_ == 0 && buffers_.is_on()) ctx.services.eviction.DivideUsedMemory();
   job.memory_bound.Set(kMemoryPerTask + kMemoryPerWork * work);
-  job.arguments.Extend(ctx.argv) ? Start(ctx, make_task) : Wake(job);
+  if (!job.arguments.Extend(ctx.argv)) return Wake(job);
+  NoteKeys(ctx, job);
+  // Otherwise overlapping jobs could keep a writer waiting for ever.
+  const auto earlier =
+      std::ranges::find_if(started_, [&job](const auto& other) { return job.MustYieldToWritersOf(*other); });
+  if (earlier == started_.end()) return Start(ctx, make_task);
+  job.woken_us = ctx.now.mono_us;
+  held_.Hold(ctx.session, (*earlier)->lock_obstacle(), ctx.now.mono_us);
 }
 
 void Offloads::RunWhileAllWait(CommandContext& ctx, const MakeTask& make_task) {
@@ -107,12 +129,12 @@ void Offloads::Enqueue(Session& session, int attempt) {
 }
 
 // Jobs run together only while their work fits into query-memory-limit. Small ones may pass a large one that waits.
-void Offloads::GiveTurns() {
-  size_t turns = 0;
+void Offloads::Admit() {
+  size_t admitted = 0;
   uint64_t work = 0;
   const auto count = [&](const Job& job) {
     if (job.state == Job::State::kQueued || job.is_absent) return;
-    ++turns;
+    ++admitted;
     work += job.work;
   };
   for (const Jobs* jobs : {&started_, &queue_})
@@ -120,14 +142,14 @@ void Offloads::GiveTurns() {
   const uint64_t limit = queries_.limit();
   bool large_one_waits = false;
   for (const auto& job : queue_) {
-    if (turns >= kTurnsMax) return;
+    if (admitted >= kAdmittedMax) return;
     if (job->state != Job::State::kQueued || job->is_absent) continue;
-    const bool is_small = job->work <= limit / (2 * kTurnsMax);
+    const bool is_small = job->work <= limit / (2 * kAdmittedMax);
     if (!is_small && (large_one_waits || (work > limit / 2 && work + job->work > limit))) {
       large_one_waits = true;
       continue;
     }
-    job->state = Job::State::kHasTurn;
+    job->state = Job::State::kAdmitted;
     count(*job);
     Wake(*job);
   }
@@ -148,16 +170,7 @@ void Offloads::Start(CommandContext& ctx, const MakeTask& make_task) {
   const std::shared_ptr<Job> job = ctx.session.offload->shared_from_this();
   job->state = Job::State::kRunning;
   job->begin_us = ctx.now.mono_us;
-  job->db = ctx.session.db;
   job->began_on_replica = server_state_.is_replica();
-  for (const RequestKey& key : RequestKeys(ctx.row, ctx.argv)) {
-    const store::EntryRef entry = ctx.db().Lookup(key.name, {.touch = store::Touch::kNo});
-    if (!job->keys.emplace(key.name).second || !entry) continue;
-    job->memory_bound.Add(entry.TotalBytes());  // the task keeps the value if the key loses it
-    if (entry.type() == store::Type::kString && entry.string_length() >= kLockedStringBytesMin)
-      job->lock = Job::Lock::kLongStrings;
-  }
-  if (job->writes) job->lock = Job::Lock::kAllKeys;
   job->task = make_task(job->arguments.argv());
   if (started_.empty()) keyspace_.AddObserver(this);
   started_.splice(started_.end(), queue_, std::ranges::find(queue_, job));
@@ -195,7 +208,7 @@ void Offloads::Continue(CommandContext& ctx) {
   job.is_absent = false;
   if (job.is_unwanted) {
     Forget(session);
-    return ctx.reply.Error("ERR The client has closed its connection while this long read had to wait");
+    return ctx.reply.Error("ERR The client has closed its connection while this long command had to wait");
   }
   if (job.state == Job::State::kRunning) return Wait(ctx);
   if (job.state == Job::State::kDone) {
@@ -203,7 +216,7 @@ void Offloads::Continue(CommandContext& ctx) {
     const int attempt = job.attempt + 1;
     Forget(session);
     Enqueue(session, attempt);
-    session.offload->state = Job::State::kHasTurn;  // or the released writers would come first
+    session.offload->state = Job::State::kAdmitted;  // or the released writers would come first
     ++ctx.stats.long_command_restarts;
   }
   // The first call of the handler has counted its lookups.
@@ -239,7 +252,7 @@ void Offloads::Forget(Session& session) {
   job->woken_us = 0;
   if (job->task == nullptr) {
     queue_.remove(job);
-    return GiveTurns();
+    return Admit();
   }
   if (job->writes && !job->has_waiting_writer) job->lock = Job::Lock::kNone;
   // The lock outlasts the client's pipeline, so that its next request comes after those that have waited. And a client
@@ -253,8 +266,15 @@ void Offloads::Forget(Session& session) {
 
 void Offloads::OnEndOfInput(Session& session, bool reads_replies) {
   Job& job = *session.offload;
-  if (job.writes || (reads_replies && job.state != Job::State::kQueued)) return;
-  if (!std::exchange(job.is_unwanted, true)) Wake(job);
+  // A blocking command would pop its elements for nobody.
+  if (job.writes && !session.last_command->has(kBlocking)) return;
+  if (job.input_ended_us == 0) job.input_ended_us = loop_.now().mono_us;
+  const bool would_wait = job.state == Job::State::kQueued && (job.writes || &job != queue_.front().get());
+  if (would_wait || !reads_replies) Drop(job);
+}
+
+void Offloads::Drop(Job& job) {
+  if (!job.is_forgotten && !std::exchange(job.is_unwanted, true)) Wake(job);
 }
 
 void Offloads::Free(const std::shared_ptr<Job>& job) {
@@ -271,7 +291,7 @@ void Offloads::Free(const std::shared_ptr<Job>& job) {
     started_.remove(job);
     if (started_.empty()) keyspace_.RemoveObserver(this);
     Unlock(*job);
-    GiveTurns();
+    Admit();
   });
 }
 
@@ -283,31 +303,53 @@ void Offloads::Unlock(Job& job) {
 void Offloads::SkipAbsentClients() {
   for (const Jobs* jobs : {&started_, &queue_}) {
     for (const auto& job : *jobs) {
+      if (job->input_ended_us != 0 && loop_.now().mono_us - job->input_ended_us > kReadAfterInputUs) Drop(*job);
       if (job->woken_us == 0 || loop_.now().mono_us - job->woken_us < int64_t{kAbsenceMs} * 1000) continue;
       job->is_absent = true;
-      if (job->state == Job::State::kHasTurn) job->state = Job::State::kQueued;
+      if (job->state == Job::State::kAdmitted) job->state = Job::State::kQueued;
       Unlock(*job);
     }
   }
-  if (!queue_.empty()) GiveTurns();
+  if (!queue_.empty()) Admit();
 }
 
 void Offloads::MeasureMemory() {
   if (buffers_.is_on()) meter_.Measure();
 }
 
-std::optional<Obstacle> Offloads::ObstacleTo(const Session& session, const Footprint& footprint) {
-  if (footprint.is_only_queued || HasStarted(session)) return std::nullopt;
+Offloads::Job* Offloads::FindLocker(const Footprint& footprint) {
   for (const auto& job : started_) {
-    if (job->lock == Job::Lock::kNone) continue;
-    // Otherwise overlapping long reads of a string would keep its writer waiting for ever.
-    const bool yields_to_writer =
-        job->lock == Job::Lock::kLongStrings && job->has_waiting_writer && (footprint.flags.of_all & kFast) == 0;
-    const auto conflicts = [&](const Footprint::Key& key) {
-      return key.kind == Footprint::Key::Kind::kData && (key.access == KeyAccess::kWrite || yields_to_writer) &&
-             job->Reads(key.db, key.name);
+    const auto conflicts = [&job](const Footprint::Key& key) {
+      return key.kind == Footprint::Key::Kind::kData && key.access == KeyAccess::kWrite && job->Reads(key.db, key.name);
     };
-    if (std::ranges::none_of(footprint.keys, conflicts)) continue;
+    if (job->lock == Job::Lock::kNone || std::ranges::none_of(footprint.keys, conflicts)) continue;
+    job->has_waiting_writer = true;
+    return job.get();
+  }
+  return nullptr;
+}
+
+std::optional<Obstacle> Offloads::ObstacleTo(const Session& session, const CommandRow& row, Argv argv,
+                                             const Footprint& footprint) {
+  if (footprint.is_only_queued || HasStarted(session) || (row.has(kWrite) && !ChangesKeys(row, argv)))
+    return std::nullopt;
+  Job* job = FindLocker(footprint);
+  if (job == nullptr) return std::nullopt;
+  for (const Footprint::Key& key : footprint.keys) job->keys_of_writers.emplace(key.name);
+  return job->lock_obstacle();
+}
+
+bool Offloads::DelaysBlockedClient(const Footprint& footprint) {
+  const Job* job = FindLocker(footprint);
+  return job != nullptr && !job->is_forgotten;
+}
+
+std::optional<Obstacle> Offloads::ObstacleToLocking(std::span<const uint16_t> slots) {
+  const auto is_in_slots = [&](const std::string& key) {
+    return std::ranges::find(slots, keyspace_.Prepare(key).slot()) != slots.end();
+  };
+  for (const auto& job : started_) {
+    if (job->lock != Job::Lock::kAllKeys || std::ranges::none_of(job->keys, is_in_slots)) continue;
     job->has_waiting_writer = true;
     return job->lock_obstacle();
   }

@@ -1,7 +1,7 @@
 // Runs the long part of commands while the loop serves other clients. The request stays in its client's input, as any
 // held request does, and passes all gates again each time it is offered:
 //
-//   1. The handler calls Run. The request waits for its turn, and then the handler runs again.
+//   1. The handler calls Run. The request waits until a worker is free, and then the handler runs again.
 //   2. Run builds the task (task.h), which captures the keys. The request waits for the task.
 //   3. Continue finishes the task in place of the handler. The command is counted and propagated now.
 //
@@ -47,19 +47,23 @@ class Offloads final : private store::ChangeObserver {
   void Continue(CommandContext& ctx);
   // The client has gone, or its request was refused.
   void Forget(Session& session);
-  // The client has closed its side of the connection. Its read does not wait for a turn any more. A read that runs
-  // is completed only if the client may still want the reply, as with `printf ... | nc`.
+  // The client has closed its side of the connection. It may still read replies, as `printf ... | nc` does. Then its
+  // read is dropped only if it is far back in the queue, or takes very long.
   void OnEndOfInput(Session& session, bool reads_replies);
 
   // ---- for the gates
   bool is_busy() const { return !started_.empty(); }
   static bool HasStarted(const Session& session);
-  std::optional<Obstacle> ObstacleTo(const Session& session, const Footprint& footprint);
+  std::optional<Obstacle> ObstacleTo(const Session& session, const CommandRow& row, Argv argv,
+                                     const Footprint& footprint);
+  bool DelaysBlockedClient(const Footprint& footprint);
+  // A transaction across shards must wait before it locks slots for writing. A job cannot finish behind that lock.
+  std::optional<Obstacle> ObstacleToLocking(std::span<const uint16_t> slots);
 
   // ---- for other long work on values
   Workers& workers() { return workers_; }
-  // The allocator cannot report what a task holds. This total is an upper bound, within which memory that the keys do
-  // not explain is no reason for eviction. Call MeasureMemory before a share is lowered.
+  // The allocator cannot report what the tasks hold, so this total is an upper bound. The memory outside the keyspace
+  // may grow by that much without an eviction. Call MeasureMemory before a share is lowered.
   const protocol::ByteShare::Total& memory_bound() const { return memory_bound_; }
   void MeasureMemory();
 
@@ -71,14 +75,17 @@ class Offloads final : private store::ChangeObserver {
 
   void RunWhileAllWait(CommandContext& ctx, const MakeTask& make_task);
   void Enqueue(Session& session, int attempt);
-  void GiveTurns();
+  void Admit();
   void Wait(CommandContext& ctx);
   void Wake(Job& job);
   void Start(CommandContext& ctx, const MakeTask& make_task);
   void RunOnWorker(const std::shared_ptr<Job>& job);
   bool IsResultValid(CommandContext& ctx, const Job& job) const;
   void Finish(CommandContext& ctx, Job& job);
+  void Drop(Job& job);
   void Free(const std::shared_ptr<Job>& job);
+  // The caller will wait for that job.
+  Job* FindLocker(const Footprint& footprint);
   void Unlock(Job& job);
   void SkipAbsentClients();
 

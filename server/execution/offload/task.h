@@ -1,5 +1,5 @@
-// The long part of one command. Offloads (offloads.h) calls its steps in the order of their declarations. A task is
-// built and destroyed on the loop. It has no effect before Finish, so it can be dropped at any time.
+// The long part of one command. Offloads (offloads.h) calls its first four functions in order. A task is built and
+// destroyed on the loop. Before Finish it may only delete expired keys, so it can be dropped at any time.
 #pragma once
 
 #include <atomic>

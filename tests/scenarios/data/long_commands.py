@@ -9,7 +9,7 @@ import pytest
 from support.memory_group import MemoryGroup
 from support.peak_memory import MB, evicted_keys, leave_free, peak_bytes
 from support.process import Server
-from support.proxy_port import ProxiedShards, connect
+from support.proxy_port import KEYS, ProxiedShards, connect
 from support.resp import encode
 from support.shards import Shards
 from support.wait import eventually
@@ -78,6 +78,33 @@ def test_a_write_delays_only_the_writers_of_its_keys(options):
     assert second.read_many(4) == [1, 0, 1, 2]
     assert first.read_many(2) == [2, 3]
     assert count(server, "long_command_restarts") == 0
+
+
+@pytest.mark.sanitized
+def test_a_blocked_client_waits_for_a_long_write(options):
+    server, first, second = start(options)
+    mover = server.client()
+    first.ok("RPUSH", "taken", "a", "b")
+    mover.send("BLMOVE", "queue", "taken", "LEFT", "RIGHT", 0)
+    eventually(lambda: server.info("clients")["blocked_clients"] == "1")
+    send_together(server, (first, "LREM taken 0 a"), (second, "RPUSH queue a"))
+    assert (first.read(), mover.read(), count(server, "long_command_restarts")) == (1, b"a", 0)
+
+
+def test_overlapping_long_writes_let_a_writer_of_both_pass(options):
+    server, first, second = start(options)
+    writer = server.client()
+    first.pipeline([("SADD", "a", *range(3000)), ("SADD", "b", *range(5000))])
+    stores = [(client, ";".join([f"SORT {key} STORE to{key}"] * 30)) for client, key in ((first, "a"), (second, "b"))]
+    send_together(server, *stores, (writer, "DEL a b"))
+    assert first.read_many(30).count(0) > 25 and second.read_many(30).count(0) > 25
+
+
+def test_restore_counts_a_string_without_its_compression(options):
+    server, client, _ = start(options, long_command_threshold=None)
+    client.ok("SETRANGE", "sparse", 4 * MB, "x")
+    client.ok("RESTORE", "copy", 0, client.ok("DUMP", "sparse"))
+    assert (client("GETRANGE", "copy", 4 * MB, -1), count(server, "long_commands")) == (b"x", 2)
 
 
 @pytest.mark.sanitized
@@ -187,6 +214,20 @@ def test_requests_of_the_proxy_port_are_offloaded(options):
     commands = [("SADD", "b", 1), ("SUNIONSTORE", "{b}2", "b"), ("SMEMBERS", "{b}2"), ("KEYS", "b*")]
     assert connect(cluster.third).pipeline(commands) == [1, 1, [b"1"], [b"b"]]
     assert count(cluster.source, "long_commands") == 3
+
+
+@pytest.mark.timed
+def test_clients_of_the_proxy_port_wait_for_a_long_write(options):
+    cluster = ProxiedShards(options.server)
+    client, leaving, across = cluster.source.client(timeout_s=300), connect(cluster.third), connect(cluster.third, timeout_s=300)
+    client.pipeline(("ZADD", "b", *(word for j in range(i, i + 500) for word in (j, j))) for i in range(0, 50_000, 500))
+    client.send("ZUNIONSTORE", "{b}to", 1000, *["b"] * 1000)
+    eventually(lambda: count(cluster.source, "long_commands_in_progress") == 1, interval_s=0.001)
+    leaving.send("BZPOPMIN", "b", 0)
+    eventually(lambda: cluster.source.info("clients")["blocked_clients"] == "2", interval_s=0.001)
+    leaving.close()
+    assert across.pipeline([("MULTI",), ("ZADD", "b", 1, "new"), ("INCR", KEYS[1]), ("EXEC",)])[-1] == [1, 1]
+    assert (client.read(), client("ZCARD", "b"), count(cluster.source, "long_command_restarts")) == (50_000, 50_001, 0)
 
 
 @pytest.mark.timed
