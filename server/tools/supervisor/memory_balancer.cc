@@ -1,6 +1,7 @@
 #include "server/tools/supervisor/memory_balancer.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 
 #include "cluster/base/slot.h"
@@ -56,16 +57,13 @@ Error MemoryBalancer::ReadLoads(const std::vector<int>& numbers, std::vector<Nod
     const bool is_loading = info.Number("loading") != 0;
     // A cache that was full when it stopped evicts a few keys after its start.
     constexpr int64_t kFewKeys = 100;
-    loads.push_back(
-        {.used = is_loading ? std::max(used, shares_.FractionOf(number)) : used,
-         .gaps = is_loading ? 0 : std::min(static_cast<double>(gaps) / total, used / 4),
-         .by_slots = std::max(static_cast<double>(slots) / cluster::kSlotCount / copies,
-                              2 * static_cast<double>(info.Number("used_memory_startup")) / total),
-         .lacks_slots =
-             !setup_.IsSurplus(number) &&
-                 slots<cluster::kSlotCount / setup_.shape.shards, .fills_any_share = info.Number("evicted_keys")>
-                     kFewKeys ||
-             info.Number("tiering_values") != 0});
+    const bool is_evicting = info.Number("evicted_keys") > kFewKeys;
+    loads.push_back({.used = is_loading ? std::max(used, shares_.FractionOf(number)) : used,
+                     .gaps = is_loading ? 0 : std::min(static_cast<double>(gaps) / total, used / 4),
+                     .by_slots = std::max(static_cast<double>(slots) / cluster::kSlotCount / copies,
+                                          2 * static_cast<double>(info.Number("used_memory_startup")) / total),
+                     .lacks_slots = !setup_.IsSurplus(number) && slots < cluster::kSlotCount / setup_.shape.shards,
+                     .fills_any_share = is_evicting || info.Number("tiering_values") != 0});
     if (slots != 0 && info.Text("role") == "master") with_all_copies += used * copies;
     is_cache &= info.Text("maxmemory_policy").starts_with("allkeys");
   }
@@ -114,7 +112,10 @@ Error MemoryBalancer::Finish() {
   is_finishing_ = true;
   const NodeShares equal = shares_.Equal();
   const bool sets_disk = equal.disk_bytes != 0 && !directory_.SharedOption("tiering-max-size");
-  for (int number = 1; number <= setup_.shape.nodes(); ++number) {
+  std::multimap<double, int, std::greater<>> largest_first;  // so that the sum never exceeds the limit
+  for (int number = 1; number <= setup_.shape.nodes(); ++number)
+    largest_first.emplace(shares_.FractionOf(number), number);
+  for (const auto& [fraction, number] : largest_first) {
     if (Error error = Send(number, equal)) return error;
     if (!sets_disk) continue;
     if (Error error = client_.Call(number, {"CONFIG", "SET", "tiering-max-size", std::to_string(equal.disk_bytes)}))

@@ -13,6 +13,8 @@ namespace {
 constexpr std::string_view kDivisorFile = "memory-divisor", kShareFile = "memory-share";
 // These two belong to the first node: the maxmemory that `run` was last started with, and pending_maxmemory.
 constexpr std::string_view kGivenFile = "maxmemory-given", kPendingFile = "maxmemory-pending";
+// The used_memory of a node without keys, and the memory that its process needs beyond used_memory.
+constexpr uint64_t kEmptyNodeBytes = 3 << 20, kProcessBytes = 4 << 20;
 
 config::Share ShareOfFraction(double fraction) {
   constexpr uint32_t kParts = 100'000;
@@ -44,8 +46,11 @@ Error MemoryShares::Prepare() {
   }
   if (Error error = FindPendingMaxmemory(divisors_.at(1))) return error;
   if (!is_changing) return Equalise();
-  for (const int number : new_nodes)
-    fractions_[number] = std::max(SumOfFractions() - taken, 0.0) / static_cast<double>(new_nodes.size());
+  // The nodes with data get all that the new ones do not need to start. The gaps of their allocators are not known yet.
+  const double to_start = std::min(RatioOfBytes(kEmptyNodeBytes, DividedBytes()), SumOfFractions() / 2 / wanted);
+  const double rest = SumOfFractions() - to_start * static_cast<double>(new_nodes.size());
+  for (auto& [number, fraction] : fractions_) fraction *= rest / taken;
+  for (const int number : new_nodes) fractions_[number] = to_start;
   for (auto& [number, divisor] : divisors_) {
     if (!setup_.IsSurplus(number)) divisor = std::min(divisor, wanted);
     if (Error error = SetFraction(number, fractions_[number])) return error;
@@ -117,7 +122,6 @@ uint64_t MemoryShares::DividedBytes() const {
 }
 
 double MemoryShares::SumOfFractions() const {
-  constexpr uint64_t kProcessBytes = 7 << 20;
   constexpr double kSumMax = 1.25;
   const uint64_t limit = setup_.config.memory_limit;
   const uint64_t for_data = limit - std::min<uint64_t>(limit / 2, divisors_.size() * kProcessBytes);

@@ -1,5 +1,6 @@
 """`tessera-cluster run`: a whole cluster in the foreground. deployment/cluster_in_a_container.py tests it in the image."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -150,22 +151,40 @@ def test_changes_of_the_shards_survive_a_kill(options):
         equal(maxmemory_of(cluster, 1), (60 << 20) // shards)
 
 
+def sum_of_container_shares(cluster):
+    """Of the running nodes. The supervisor is stopped meanwhile, so that it moves no share."""
+    total = 0
+    cluster.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, cluster.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+    for port in range(cluster.node_port, cluster.node_port + 4):
+        with contextlib.suppress(ConnectionError), Client(port) as client:
+            total += int(client.info("memory")["container_memory_limit"])
+    cluster.process.send_signal(signal.SIGCONT)
+    return total
+
+
+# Two more nodes take 5 % of maxmemory. jemalloc adds a page to each value of 20 KB, so those fill the container too.
 @pytest.mark.extended
-@pytest.mark.parametrize("under_writes", [False, True])
-def test_a_full_cache_grows_and_shrinks_within_its_container(options, under_writes):
-    group, value, numbers = MemoryGroup(200 * MB), os.urandom(20_000), itertools.count()
+@pytest.mark.parametrize("value_bytes, under_writes, kept", [(10_000, False, 0.92), (20_000, False, 0.85), (20_000, True, 0.85)])
+def test_a_full_cache_grows_and_shrinks_within_its_container(options, value_bytes, under_writes, kept):
+    group, value, numbers = MemoryGroup(200 * MB), os.urandom(value_bytes), itertools.count()
     cluster, policy = Supervisor(options), ["--", "--maxmemory-policy", "allkeys-lru"]
     cluster.prefix = group.prefix()
     cluster.start("--shards", 2, *policy).wait_for_shape(2)
-    cluster.connect().pipeline((["SET", next(numbers), value] for _ in range(8000)), window=20)
+    cluster.connect().pipeline((["SET", next(numbers), value] for _ in range(160 * MB // value_bytes)), window=20)
     full = cluster.connect().ok("DBSIZE")
-    assert full < 8000
+    assert full < next(numbers)
 
     def writes():
         client = cluster.connect()
         while True:
             yield client.pipeline(["SET", next(numbers), value] for _ in range(5 * under_writes)).count(b"OK")
 
+    def has_shape():
+        sums.append(sum_of_container_shares(cluster))
+        return "The cluster has its shape" in cluster.log()
+
+    sums = []
     for shards in (4, 2):
         cluster.stop()
         if not under_writes:
@@ -173,9 +192,11 @@ def test_a_full_cache_grows_and_shrinks_within_its_container(options, under_writ
             cluster.kill()
         cluster.start("--shards", shards, *policy)
         with Writer(writes(), interval_s=0.02) as writer:
+            eventually(has_shape, 240, "the cluster has its shape", interval_s=0.2)
             cluster.wait_for_shape(shards)
         equal((group.kills(), writer.error), (0, None))
-        assert cluster.connect().ok("DBSIZE") > 0.75 * full, "these values fill 85 % of the container before any new node starts"
+        assert 190 * MB < max(sums) <= 200 * MB
+        assert cluster.connect().ok("DBSIZE") > kept * full
 
 
 def test_maxmemory_always_counts_for_the_whole_cluster(options):
