@@ -8,6 +8,7 @@ namespace tessera {
 namespace {
 
 constexpr size_t kListedOutputMin = 64 << 10, kListedInputMin = 2 << 20;
+constexpr size_t kInputPerProgress = 4 << 10;
 
 }  // namespace
 
@@ -42,6 +43,8 @@ void ListClientBuffers(const config::Config& config, const Clients& clients, Buf
     if (has_output) {
       holder.kind = session->monitoring ? kMonitor : is_subscriber ? kSubscriber : kReader;
       holder.progress = session->network_out - session->link->BytesInFlight();
+      // Many clients write their whole pipeline before they read. A heartbeat is too small to count as progress.
+      if (holder.kind == kReader) holder.progress += session->network_in / kInputPerProgress;
       holder.may_be_stuck = link.want_write || holder.is_forwarded;  // otherwise the reply barrier holds the output
       holder.has_own_limit |=
           HasExplicitOutputLimit(config, is_subscriber ? config::kClientPubSub : config::kClientNormal);

@@ -35,6 +35,7 @@ class BufferBudget {
   bool Delays(const Footprint& footprint) const;
   bool delays_writes() const { return decision_.writes_wait; }
   bool pauses_pipelines() const { return decision_.pauses_pipelines; }
+  bool pauses_input() const { return decision_.pauses_input; }
   // Call it before a message is added to a large output. A primary's stream and the bus pass no gates.
   bool WillDrop(const Session& session);
 

@@ -101,7 +101,7 @@ void Connection::PostRead() {
   const BufferBudget& buffers = frontend_.services().buffers;
   if (session_.offload != nullptr) return true;
   if (session_.blocked.kind == BlockKind::kPaused) return buffers.is_on();
-  return reads_slowly_ && buffers.pauses_pipelines();
+  return reads_slowly_ && buffers.pauses_input();
 }
 
 [[gnu::noinline]] bool Connection::HasTooMuchOutput() const {

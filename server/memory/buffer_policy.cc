@@ -20,12 +20,18 @@ uint64_t RoomByMaxmemory(const BufferPolicy::Memory& memory, uint64_t headroom_m
   return std::max(std::max(maxmemory, memory.data) / 4, headroom_min) + Above(maxmemory, memory.data);
 }
 
-uint64_t RoomInContainer(const BufferPolicy::Memory& memory) {
-  // The rest is for free pages, the code, the stacks and the sockets.
-  constexpr uint64_t kUsablePercent = 88, kProcessBytes = 32 << 20, kRoomMin = 4 << 20;
+// The part of a container that stays free: for unused pages, the code, the stacks and the sockets.
+struct Margin {
+  uint64_t percent, bytes;
+};
+// The reserve lies between these two.
+constexpr Margin kUsualMargin = {12, 32 << 20}, kLeastMargin = {8, 8 << 20};
+
+uint64_t RoomInContainer(const BufferPolicy::Memory& memory, Margin margin = kUsualMargin) {
+  constexpr uint64_t kRoomMin = 4 << 20;
   const uint64_t limit = memory.container_limit;
   if (limit == 0) return BufferPolicy::kNoLimit;
-  const uint64_t usable = limit / 100 * kUsablePercent - std::min(kProcessBytes, limit / 4);
+  const uint64_t usable = limit / 100 * (100 - margin.percent) - std::min(margin.bytes, limit / 4);
   return std::max({Above(usable, memory.data + memory.gaps), limit / 32, kRoomMin});
 }
 
@@ -125,7 +131,7 @@ BufferPolicy::Decision BufferPolicy::Decide(const Memory& memory, BufferHolders 
   using Level = BufferBrake::Level;
   FollowProgress(all, now_ms);
   RemainingHolders holders(std::move(all), memory.buffers);
-  const uint64_t room = RoomInContainer(memory);
+  const uint64_t room = RoomInContainer(memory), with_reserve = RoomInContainer(memory, kLeastMargin);
 
   holders.DropIfCause([&](const BufferHolder& holder) { return !holder.has_own_limit && IsStuck(holder, now_ms); },
                       RoomByMaxmemory(memory, kHeadroomMin));
@@ -135,6 +141,7 @@ BufferPolicy::Decision BufferPolicy::Decide(const Memory& memory, BufferHolders 
   const uint64_t others =
       std::min(holders.LevelOf(std::not_fn(OfKind(kSender))).bytes, Above(holders.total(), requests));
   holders.Drop(OfKind(kSender), Above(requests, Above(room, others) + memory.container_limit / 16));
+  holders.DropIfCause(OfKind(kNewReplica), with_reserve);
 
   // A kind of buffer may use the room that the others leave, and always a third of it.
   const auto allowance_of = [&](Level level) { return std::max(Above(room + level.bytes, holders.total()), room / 3); };
@@ -163,8 +170,12 @@ BufferPolicy::Decision BufferPolicy::Decide(const Memory& memory, BufferHolders 
 
   Level clients = holders.LevelOf(OfKind(kReader, kSubscriber));
   // A reply only refers to a long string.
-  clients.bytes = std::min(clients.bytes, Above(holders.total(), snapshots.bytes + replicas.bytes + retained.bytes));
+  const uint64_t streams = std::min(holders.LevelOf(OfKind(kReplica, kNewReplica)).bytes, memory.replication);
+  clients.bytes = std::min(clients.bytes, Above(holders.total(), snapshots.bytes + streams + retained.bytes));
   decision.pauses_pipelines = clients.bytes > allowance_of(clients);
+  // This comes last, because it blocks a client that writes its whole pipeline before it reads.
+  const uint64_t filled = holders.LevelOf([](const BufferHolder&) { return true; }).bytes;  // without spare capacity
+  decision.pauses_input = decision.pauses_pipelines && std::min(filled, holders.total()) > with_reserve;
   decision.large_reads_wait = brakes(clients_, clients, allowance_of(clients), OfKind(kSubscriber));
 
   decision.dropped = holders.TakeDropped();

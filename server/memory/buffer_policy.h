@@ -6,7 +6,7 @@
 //   of their own. Only snapshots make writes wait, because they have no other limit.
 // - Beyond the container's limit, the kernel would kill the server. There each kind of buffer makes the requests wait
 //   that cause it to grow. If that does not help, its largest holder is dropped, unless that is a client that reads its
-//   replies.
+//   replies. Buffers that no wait can shrink may also use the container's reserve.
 #pragma once
 
 #include <cstdint>
@@ -55,6 +55,7 @@ class BufferPolicy {
     BufferHolders dropped = {};
     bool writes_wait = false, large_reads_wait = false;
     bool pauses_pipelines = false;  // of the clients that have unread replies
+    bool pauses_input = false;      // of the paused pipelines
   };
 
   // The lower of the two limits, for `Memory::buffers`.

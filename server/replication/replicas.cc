@@ -481,10 +481,11 @@ void Replicas::ListBufferHolders(BufferHolders& holders) const {
     const int64_t beyond_backlog = side.fed == side.kNoStream ? 0 : services_.replication.backlog()->first() - side.fed;
     const bool is_silent = loop_.now().mono_ms() - std::max(HeardMs(*session), side.image_taken_ms) > kHeartbeatMs;
     // A snapshot always keeps the output filled, and reports only what is beyond that.
-    const size_t output = is_receiving ? std::min(session->out.size(), is_silent ? kUnsentMax : 0) : session->out.size();
+    const size_t output =
+        is_receiving ? std::min(session->out.size(), is_silent ? kUnsentMax : 0) : session->out.size();
     const size_t bytes = output + static_cast<size_t>(std::max<int64_t>(0, beyond_backlog));
     if (bytes == 0) continue;
-    holders.push_back({.kind = BufferHolder::Kind::kReplica,
+    holders.push_back({.kind = side.acknowledged > 0 ? BufferHolder::Kind::kReplica : BufferHolder::Kind::kNewReplica,
                        .name = NameInBudget(*session),
                        .bytes = bytes,
                        .progress = is_receiving ? 0 : session->network_out,  // its stream waits behind the snapshot

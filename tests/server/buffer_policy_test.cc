@@ -99,5 +99,14 @@ TEST_F(BufferPolicyTest, ASlowReplicaGivesWayOnlyInAContainer) {
   EXPECT_EQ(After(BufferPolicy::kWriteWaitMs), "replica");
 }
 
+TEST_F(BufferPolicyTest, ANewReplicaMayUseTheReserveAndDelaysNoWrite) {
+  memory_.container_limit = 600 * kMb;
+  Add(Kind::kNewReplica, "replica", 140);
+  EXPECT_EQ(After(0), "");
+  EXPECT_FALSE(decision_.writes_wait);
+  holders_[0].bytes = 150 * kMb;
+  EXPECT_EQ(After(0), "replica");
+}
+
 }  // namespace
 }  // namespace tessera

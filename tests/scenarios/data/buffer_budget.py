@@ -1,17 +1,20 @@
 """The memory that maxmemory does not count has a budget. The cause of an excess gives way, and no key is evicted for it."""
 
 import os
+import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from support.backups import new_server, send
+from support.backups import new_cluster, new_server, send
 from support.memory_group import MemoryGroup
 from support.peak_memory import MB, evicted_keys, leave_free, peak_bytes
 from support.proxy_port import ProxiedShards, connect
 from support.readers import SteadyReader, is_connected, stuck_client, stuck_replica
 from support.resp import encode
 from support.scenario import contains, equal
+from support.shards import ended_migration, keys_in_slot
 from support.slow_disk import SlowDisks
 from support.tiering import tiered_server, value_of
 from support.wait import eventually
@@ -25,6 +28,14 @@ def full_cache(options, writes, free_bytes=MB, **more):
     send(server, writes)
     leave_free(server.client(), free_bytes)
     return server
+
+
+def cache_in_container(options):
+    """Its budget is 14 MB, and 46 MB with the reserve."""
+    group = MemoryGroup(200 * MB)
+    server = new_server(options, prefix=group.prefix(), maxmemory="130mb", rdbcompression="no", **CACHE)
+    send(server, strings(128))
+    return server, group
 
 
 def large_list(megabytes):
@@ -75,6 +86,74 @@ def test_only_a_stuck_reader_without_a_limit_of_its_own_is_closed(options):
             eventually(lambda: not is_connected(server, stuck), 60, "the stuck reader is closed")
         assert is_connected(server, steady) and is_connected(server, spared)
     equal(evicted_keys(server), 0)
+
+
+@pytest.mark.timed
+def test_a_client_that_still_writes_its_pipeline_is_not_stuck(options):
+    server = full_cache(options, large_list(45))
+    client = stuck_client(server, ("LRANGE", "list", 0, -1))
+    for _ in range(50):
+        client.send_raw(encode(["PING"]) * 1000)
+        time.sleep(0.1)
+    assert is_connected(server, client)
+    eventually(lambda: not is_connected(server, client), 60, "it is closed when it neither writes nor reads")
+
+
+@pytest.mark.extended
+def test_a_pipeline_that_is_written_before_it_is_read_may_use_the_reserve(options):
+    (server, group), key, value = cache_in_container(options), b"k" * 1000, b"v" * 4000
+    server.call("SET", key, value)
+    client, pipeline = server.client(), encode(["GET", key]) * 20_000
+    client.send_raw(pipeline)
+    assert all(client.read() == value for _ in range(20_000))
+    with pytest.raises(ConnectionError):
+        client.send_raw(pipeline * 10)
+    equal((group.kills(), evicted_keys(server)), (0, 0))
+
+
+@pytest.mark.extended
+@pytest.mark.timed
+def test_publishers_wait_for_a_subscriber_unless_it_hardly_reads(options):
+    (server, group), message = cache_in_container(options), b"x" * 50_000
+    steady, *slow = [stuck_client(server, ("SUBSCRIBE", "news")) for _ in range(4)]
+    eventually(lambda: server.call("PUBSUB", "NUMSUB", "news")[1] == 4)
+    with SteadyReader(steady, 20 * MB) as reader, SteadyReader(slow[0], 100_000):
+        send(server, [("PUBLISH", "news", message)] * 2000)
+        eventually(lambda: reader.received > 2000 * len(message), 60, "the steady subscriber has all messages")
+        equal([is_connected(server, client) for client in slow], [False] * 3)
+        for client in (steady, slow[0]):
+            client.socket.shutdown(socket.SHUT_RD)
+    equal((group.kills(), evicted_keys(server), server.log().count(DROPPING)), (0, 0, 3))
+
+
+@pytest.mark.extended
+@pytest.mark.timed
+def test_the_writes_during_a_synchronisation_may_use_the_reserve(options):
+    (server, group), megabyte = cache_in_container(options), [("SET", 0, b"x" * 10_000)] * 105
+    replica = stuck_replica(server)
+    with SteadyReader(replica, 4 * MB):
+        send(server, megabyte * 28)
+        equal((is_connected(server, replica), server.info("stats")["buffer_waits"]), (True, "0"))
+        send(server, megabyte * 70)
+        contains(server.log(), f"{DROPPING} replica")
+    equal((group.kills(), evicted_keys(server)), (0, 0))
+
+
+def test_a_migration_to_a_frozen_target_is_dropped_and_can_be_repeated(options):
+    cluster, writes = new_cluster(options.server, **CACHE), [("SET", f"{{b}}{key}", value) for _, key, value in strings(60)]
+    send(cluster.source, writes)
+    leave_free(cluster.source.client(), 3 * MB)
+    cluster.target.call("CLIENT", "PAUSE", 600_000, "WRITE")
+    cluster.begin_move()
+    eventually(lambda: int(cluster.source.info("memory")["mem_buffers"]) > MB, 60, "the snapshot is under way")
+    cluster.target.stop()
+    send(cluster.source, writes)
+    contains(ended_migration(cluster.source)[1], "exceeded the memory budget")
+    cluster.target.cont()
+    cluster.target.call("CLIENT", "UNPAUSE")
+    equal(ended_migration(cluster.target)[0], "failed")
+    cluster.move()
+    equal((keys_in_slot(cluster.target), evicted_keys(cluster.source)), (len(writes), 0))
 
 
 def test_an_explicit_limit_keeps_its_meaning(options):
