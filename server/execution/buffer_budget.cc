@@ -13,6 +13,7 @@
 #include "server/memory/tiering/tiering.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/store/compressed_values.h"
 
 namespace tessera {
 namespace {
@@ -45,11 +46,15 @@ void BufferBudget::OptionsChanged() { Review(); }
 bool BufferBudget::Delays(const Footprint& footprint) const {
   if (footprint.is_only_queued) return false;
   if (footprint.flags.may_propagate && (decision_.writes_wait || footprint.flags.has(kPubsub))) return true;
-  if (!decision_.large_reads_wait || (footprint.flags.of_all & (kFast | kWrite)) != 0) return false;
+  if (!decision_.large_reads_wait || (footprint.flags.of_all & kWrite) != 0) return false;
+  // MGET counts as fast too, but it copies all its values.
+  const bool has_many_keys = footprint.keys.size() > 1 && !footprint.flags.is_transaction;
+  if ((footprint.flags.of_all & kFast) != 0 && !has_many_keys) return false;
   size_t bytes = 0;
   for (const Footprint::Key& key : footprint.keys) {
     if (!key.reads_value || key.db >= keyspace_.database_count()) continue;
-    if (const store::EntryRef entry = keyspace_.db(key.db).Peek(key.name)) bytes += entry.TotalBytes();
+    if (const store::EntryRef entry = keyspace_.db(key.db).Peek(key.name))
+      bytes += store::CompressedValues::OriginalBytesOf(entry);
   }
   return bytes >= kLargeReadBytes || footprint.all_keys == KeyAccess::kRead;
 }

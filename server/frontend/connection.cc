@@ -32,8 +32,10 @@ namespace {
 // Execution pauses for a client with this much unsent output, until it has read half of it. Its input is still read, up
 // to client-query-buffer-limit, because many clients write their whole pipeline before they read.
 constexpr size_t kOutputPause = 32 << 20;
-// While the memory for buffers is short, this replaces it, and also limits the input of a client that cannot go on.
-constexpr size_t kShortPause = 1 << 20;
+// While the memory for buffers is short, this replaces it. Each of hundreds of clients may hold so much.
+constexpr size_t kShortPause = 128 << 10;
+// A client that cannot go on may have this much input before MustPauseInput applies.
+constexpr size_t kInputPause = 1 << 20;
 // The input limit of a client that is not logged in. Its requests can pile up only while they are held back.
 constexpr size_t kInputBeforeLoginMax = 1 << 20;
 // The most buffered input that one client may execute in one loop iteration.
@@ -90,7 +92,7 @@ void Connection::PostRead() {
 [[gnu::noinline]] void Connection::Watch() {
   if (closed_) return;
   // Keep reading from blocked clients to detect a disconnect. Otherwise BLPOP could pop an element for a closed client.
-  input_paused_ = reader_.buffered_bytes() >= kShortPause && MustPauseInput();
+  input_paused_ = reader_.buffered_bytes() >= kInputPause && MustPauseInput();
   if (!Want(!close_after_reply_ && !input_ended_ && !throttled_ && !input_paused_, socket_full_))
     return CloseNow("out of system resources");
   if (stream_->HasBuffered() && !input_paused_) PostRead();

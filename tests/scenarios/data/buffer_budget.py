@@ -253,3 +253,24 @@ def test_clients_cannot_fill_a_container(options):
     with pytest.raises(OSError):
         server.call("SET", "huge", b"x" * (120 * MB))
     equal((group.kills(), evicted_keys(server), len(server.call("LRANGE", "list", 0, -1))), (0, 0, 840))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("compression", ["no", "yes"])
+def test_unread_replies_of_mget_cannot_fill_a_container(options, compression):
+    group = MemoryGroup(104 * MB)
+    server = new_server(options, prefix=group.prefix(), value_compression=compression, value_compression_stress=compression)
+    send(server, [("SET", key, b"x" * 4000) for key in range(3000)])
+    readers = [stuck_client(server, ("MGET", *range(3000))) for _ in range(12)]
+    equal(({reader.socket.recv(1) for reader in readers}, group.kills()), ({b"*"}, 0))
+
+
+@pytest.mark.extended
+def test_many_unread_pipelines_cannot_fill_a_container(options):
+    server, group = cache_in_container(options)
+    server.call("SET", "short", b"x" * 4000)
+    readers = [stuck_client(server) for _ in range(100)]
+    for reader in readers:
+        reader.send_raw(encode(["GET", "short"]) * 2000)
+    eventually(lambda: DROPPING in server.log() or group.kills(), 60)
+    equal((group.kills(), evicted_keys(server)), (0, 0))
