@@ -15,17 +15,17 @@ def mode(name, arguments, minutes, **settings):
     return pytest.param(arguments.split(), id=name, marks=pytest.mark.long_form(minutes, **settings))
 
 
-# The minutes for 1,000 nodes are extrapolated.
+# A run with 1,000 nodes needs 7.5 GB of memory.
 MODES = [
     mode("cluster", "--require-branches", 25, seeds=10_000),
     mode("groups", "--shape group", 8, seeds=14_000),
     mode("all_voters", "--shape all-voters", 8, seeds=6000),
     mode("zones", "--shape zones", 8, seeds=4000),
-    mode("large", "--nodes 1000", 120, seeds=4),
+    mode("large", "--nodes 1000", 70, seeds=4),
     mode("sync", "--sync", 25, seeds=50_000),
     mode("hosts", "--hosts", 15, seeds=5000),
     mode("declared", "--shape declared", 10, seeds=10_000),
-    mode("large_shape", "--shape declared --nodes 1000", 60, seeds=1),
+    mode("large_shape", "--shape declared --nodes 1000", 25, seeds=1),
     mode("any", "--shape any", 10, seed=100_001, seeds=10_000),
 ]
 
