@@ -161,8 +161,8 @@ void XInfoStream(CommandContext& ctx) {
     }
     if (argv.size() == 6 && !ReadInteger(ctx, argv[5], count)) return;
     if (count < 0) count = 10;
-    const uint64_t work = count == 0 ? WorkOf(*stream) : WorkOf(*stream, static_cast<uint64_t>(count));
-    if (Offloaded(ctx, kHeavyWork * work)) return;
+    const auto entries = static_cast<uint64_t>(count);
+    if (Offloaded(ctx, count == 0 ? kHeavyWork * WorkOf(*stream) : WorkOfEntries(*stream, entries))) return;
   }
   const bool shows_producers = ShowsProducers(ctx, *stream);
   ctx.reply.Map((full ? 9 : 10) + (shows_producers ? 6 : 0));

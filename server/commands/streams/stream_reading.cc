@@ -219,12 +219,12 @@ void Wait(CommandContext& ctx, const ReadOptions& options, int64_t retry_ms = 0)
                    .argv = argv});
 }
 
-// A command that might block is not offloaded.
+// A command that might block is not offloaded. CLAIM does not count, because it usually finds nothing.
 bool OffloadedRead(CommandContext& ctx, const ReadOptions& options) {
   const uint64_t count = options.count != 0 ? options.count : options.budget.entries_max;
   uint64_t work = 0;
   for (const ReadOptions::From& from : options.from)
-    if (from.stream != nullptr) work += kHeavyWork * WorkOf(*from.stream, count);
+    if (from.stream != nullptr) work += WorkOfEntries(*from.stream, count);
   if (!IsLong(ctx, work)) return false;
 
   work = 0;
@@ -234,9 +234,7 @@ bool OffloadedRead(CommandContext& ctx, const ReadOptions& options) {
     const StreamGroup* group = options.as_group ? stream->FindGroup(options.group) : nullptr;
     const bool reads_history = group != nullptr && !is_new;
     if (const StreamConsumer* consumer = reads_history ? group->FindConsumer(options.consumer) : nullptr)
-      work += kHeavyWork * WorkOf(*stream, std::min<uint64_t>(count, consumer->pending_count()));
-    if (group != nullptr && !reads_history && options.claim_idle_ms >= 0)
-      work += kHeavyWork * WorkOf(*stream, std::min(count, group->pending_count()));
+      work += WorkOfEntries(*stream, std::min<uint64_t>(count, consumer->pending_count()));
     const StreamId last_read = group != nullptr ? group->last_id() : after;
     if (!reads_history) work += WorkOfEntries(ctx, *stream, last_read, store::kStreamIdMax, count);
     replies |= reads_history || stream->top_id() > last_read;
@@ -375,7 +373,7 @@ uint64_t GiveClaimed(CommandContext& ctx, ReadOptions& options, std::string_view
     group.Put(entry);
     consumer.active_ms = ctx.now.unix_ms;
     PropagateDelivery(ctx, key, group, StreamIdText(entry.id), entry);
-    ++told;
+    KeepAliveAt(ctx, told++);
   }
   return told;
 }

@@ -83,11 +83,18 @@ void PropagateGroupPosition(CommandContext& ctx, std::string_view key, const sto
 void PropagateNewConsumer(CommandContext& ctx, std::string_view key, const store::StreamGroup& group,
                           const store::StreamConsumer& consumer);
 
+// For at most `count` entries. The groups of a short stream may take far more memory than its entries.
+inline uint64_t WorkOfEntries(const store::Stream& stream, uint64_t count) {
+  const size_t of_producers = stream.producers() != nullptr ? stream.producers()->MemoryBytes() : 0;
+  const size_t bytes = stream.MemoryBytes() - stream.groups().MemoryBytes() - of_producers;
+  return kHeavyWork * std::min(count, stream.size()) * (kWorkPerElement + bytes / (stream.size() | 1));
+}
+
 // For reading at most `count` entries between two IDs. It searches the IDs only if the count alone would be long.
 inline uint64_t WorkOfEntries(const CommandContext& ctx, const store::Stream& stream, store::StreamId first,
                               store::StreamId last, uint64_t count) {
-  const uint64_t work = kHeavyWork * WorkOf(stream, count);
-  return IsLong(ctx, work) ? std::min(work, kHeavyWork * WorkOf(stream, stream.EstimateCount(first, last))) : work;
+  const uint64_t work = WorkOfEntries(stream, count);
+  return IsLong(ctx, work) ? std::min(work, WorkOfEntries(stream, stream.EstimateCount(first, last))) : work;
 }
 
 inline uint64_t WorkOfPending(uint64_t count) { return count * kHeavyWork * kWorkPerElement; }
