@@ -296,10 +296,16 @@ void BitOp(CommandContext& ctx) {
     EraseTarget(ctx, target);
     return ctx.reply.Integer(0);
   }
-  if (Offloaded(ctx, length / 2 * (sources.size() + 1))) return;
+  // A worker needs all sources expanded at once, and the main thread would have to expand them.
+  constexpr size_t kExpandedBytesMax = 8 << 20;
+  size_t expanded_bytes = 0;
+  for (const EntryRef source : sources) expanded_bytes += source && source.is_compressed() ? source.string_length() : 0;
+  if (expanded_bytes <= kExpandedBytesMax && Offloaded(ctx, length / 2 * (sources.size() + 1))) return;
   const auto combine = [&](std::span<char> result) {
-    for (size_t at = 0; at < length; at += kPieceBytes)
+    for (size_t at = 0; at < length; at += kPieceBytes) {
+      if (expanded_bytes > kExpandedBytesMax) ServeBusIfDue(ctx);
       CombinePieces(ctx.keyspace, *combination, sources, at, result.subspan(at, std::min(kPieceBytes, length - at)));
+    }
   };
   if (!ctx.db().BuildString(target, length, combine)) return ctx.reply.Error(kOutOfMemory);
   // "raw" also when short, as everything built in place.
