@@ -5,7 +5,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <filesystem>
+#include <fstream>
 #include <string>
+#include <thread>
 
 #include "server/clients/client_limits.h"
 #include "server/frontend/frontend.h"
@@ -114,6 +117,18 @@ class Follower : public SessionLink {
   std::string end;  // why it was disconnected
 };
 
+// A simulated second takes no time, but the thread that encodes a snapshot needs some.
+void AwaitOtherThreads() {
+  for (const auto& task : std::filesystem::directory_iterator("/proc/self/task")) {
+    const auto is_working = [&task] {
+      std::string status;
+      std::getline(std::ifstream(task.path() / "stat"), status);
+      return status.find(") R ") != std::string::npos || status.find(") D ") != std::string::npos;
+    };
+    while (task.path().filename() != std::to_string(gettid()) && is_working()) std::this_thread::yield();
+  }
+}
+
 class ReplicasTest : public testing::Test {
  protected:
   ReplicasTest() {
@@ -136,7 +151,10 @@ class ReplicasTest : public testing::Test {
   void Second() {
     ms += 1000;
     int turns = 0;
-    server.loop.RunUntil([&] { return ++turns > 3; });
+    server.loop.RunUntil([&] {
+      AwaitOtherThreads();
+      return ++turns > 8;
+    });
     server.disk.Drain();
     server.replication.Cron();
   }
