@@ -2,6 +2,7 @@
 
 import socket
 import struct
+import time
 from pathlib import Path
 
 import pytest
@@ -214,6 +215,7 @@ def test_clients_of_the_proxy_port_wait_for_a_long_write(options):
     eventually(lambda: count(cluster.source, "long_commands_in_progress") == 1, interval_s=0.001)
     leaving.send("BZPOPMIN", "b", 0)
     eventually(lambda: cluster.source.info("clients")["blocked_clients"] == "2", interval_s=0.001)
+    time.sleep(0.1)  # a client that closes within 50 ms counts as one that still reads its reply
     leaving.close()
     assert across.pipeline([("MULTI",), ("ZADD", "b", 1, "new"), ("INCR", KEYS[1]), ("EXEC",)])[-1] == [1, 1]
     assert (client.read(), client("ZCARD", "b"), count(cluster.source, "long_command_restarts")) == (50_000, 50_001, 0)
