@@ -43,6 +43,7 @@ def count(server, field):
     return int(server.info("stats")[field])
 
 
+@pytest.mark.sanitized
 def test_a_read_shows_one_moment_and_delays_no_writer(options):
     server, reader, writer = start(options)
     writer.ok("RPUSH", "list", 1, 2, 3)
@@ -52,6 +53,7 @@ def test_a_read_shows_one_moment_and_delays_no_writer(options):
     assert (reader.read(), reader.pushes) == (4, [[b"invalidate", [b"list"]]])
 
 
+@pytest.mark.sanitized
 def test_keys_shows_one_moment(options):
     server, reader, writer = start(options)
     writer.ok("DEBUG", "POPULATE", 30_000)
@@ -61,6 +63,7 @@ def test_keys_shows_one_moment(options):
     assert reader.read() == 0
 
 
+@pytest.mark.sanitized
 def test_sort_reads_other_keys_at_the_same_moment(options):
     server, reader, writer = start(options)
     writer.pipeline([("RPUSH", "list", "a", "b", "c"), ("MSET", "w_a", 2, "w_b", 1)])
@@ -68,6 +71,7 @@ def test_sort_reads_other_keys_at_the_same_moment(options):
     assert reader.read_many(2) == [[None, b"1", b"2"], b"9"]
 
 
+@pytest.mark.sanitized
 def test_a_write_delays_only_the_writers_of_its_keys(options):
     server, first, second = start(options)
     first.ok("SADD", "set", 1, 2)
@@ -77,6 +81,7 @@ def test_a_write_delays_only_the_writers_of_its_keys(options):
     assert count(server, "long_command_restarts") == 0
 
 
+@pytest.mark.sanitized
 def test_a_blocked_client_waits_for_a_long_write(options):
     server, first, second = start(options)
     mover = server.client()
@@ -103,6 +108,7 @@ def test_restore_counts_a_string_without_its_compression(options):
     assert (client("GETRANGE", "copy", 4 * MB, -1), count(server, "long_commands")) == (b"x", 2)
 
 
+@pytest.mark.sanitized
 @pytest.mark.parametrize("change, size", [("EVAL redis.call('sadd','set',3) 0", 3), ("FLUSHALL", 0), ("SWAPDB 0 1", 0)])
 def test_a_write_starts_again_after_an_unannounced_change(options, change, size):
     server, first, second = start(options, appendonly="yes")
@@ -113,6 +119,7 @@ def test_a_write_starts_again_after_an_unannounced_change(options, change, size)
     assert first("SCARD", "to") == size
 
 
+@pytest.mark.sanitized
 def test_a_write_is_refused_if_the_node_becomes_a_replica(options):
     server, first, second = start(options)
     primary = Server(options.server)  # it never starts
@@ -121,6 +128,7 @@ def test_a_write_is_refused_if_the_node_becomes_a_replica(options):
     assert first.read().startswith(b"READONLY") and first.read() == 0
 
 
+@pytest.mark.sanitized
 def test_the_requests_of_a_client_that_closes_its_side_are_executed(options):
     server, client, _ = start(options, slowlog_log_slower_than=0)
     client.send_raw(b"SADD set 1\r\nSUNIONSTORE to set\r\nSMEMBERS to\r\n")
@@ -129,6 +137,7 @@ def test_the_requests_of_a_client_that_closes_its_side_are_executed(options):
     assert [entry[3][0] for entry in server.call("SLOWLOG", "GET", 3)] == [b"SMEMBERS", b"SUNIONSTORE", b"SADD"]
 
 
+@pytest.mark.sanitized
 @pytest.mark.parametrize("ending", ["kill", "reset", "limit", "shutdown"])
 def test_an_endless_read_ends_with_its_client(options, ending):
     server, client, other = start(options, client_output_buffer_limit=["normal", MB if ending == "limit" else 0, 0, 0])
@@ -186,6 +195,7 @@ def test_a_reply_that_exceeds_the_container_is_refused(options):
     assert (client("HLEN", "hash"), group.kills()) == (11_000, 0)
 
 
+@pytest.mark.sanitized
 def test_a_large_key_migrates_with_workers(options):
     cluster = Shards(options.server, enable_debug_command="yes", rdbcompression="no")
     replica = cluster.add_replica(cluster.target)
@@ -199,6 +209,7 @@ def test_a_large_key_migrates_with_workers(options):
     eventually(lambda: cluster.target.call("DEBUG", "DIGEST") == replica.call("DEBUG", "DIGEST") == digest)
 
 
+@pytest.mark.sanitized
 def test_requests_of_the_proxy_port_are_offloaded(options):
     cluster = ProxiedShards(options.server, long_command_threshold=0)
     commands = [("SADD", "b", 1), ("SUNIONSTORE", "{b}2", "b"), ("SMEMBERS", "{b}2"), ("KEYS", "b*")]
