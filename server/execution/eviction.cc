@@ -29,16 +29,13 @@ namespace {
 
 using Policy = config::MaxmemoryPolicy;
 
-constexpr size_t kPoolSize = 16;
 constexpr int kKeysPerClockReading = 16;
 // What other threads allocate and free is asked for this often while memory seems to be above the limit.
 constexpr int64_t kMeasureUs = 2000;
-// Samples that found nothing but keys of the pool that are gone meanwhile.
-constexpr int kRounds = 16;
+// A large cache evicts this much more than it must, so that the next few writes need no eviction of their own.
+constexpr size_t kSpareBytes = 4 << 10;
 
 }  // namespace
-
-bool Eviction::OnlyVolatile() const { return config::EvictsOnlyVolatile(services_.config.maxmemory_policy); }
 
 // A share of a millisecond up to 10, then growing to a few minutes; 100 is no limit.
 int64_t Eviction::TimeLimitUs() const {
@@ -129,10 +126,15 @@ size_t Eviction::Excess(size_t more) {
   const uint64_t limit = this->limit();
   if (limit == 0) return 0;
   const auto above = [&](size_t used) { return used + more > limit ? used + more - limit : 0; };
-  if (above(meter_.Estimate()) == 0) return 0;
+  const size_t estimate = meter_.Estimate();
+  if (above(estimate) == 0 || (estimate + more < estimate_with_room_ && Data() + more < data_with_room_)) return 0;
   const int64_t now_us = MonotonicUs();
   if (now_us - measured_us_ > kMeasureUs) Measure(now_us);
-  return above(Used());
+  const size_t used = Used();
+  const size_t room = std::min(limit - std::min(limit, used), 2 * kSpareBytes);
+  estimate_with_room_ = room != 0 ? meter_.Estimate() + room : 0;
+  data_with_room_ = Data() + room;
+  return above(used);
 }
 
 [[gnu::noinline]] Eviction::Result Eviction::MakeRoom(size_t request_bytes) {
@@ -151,11 +153,7 @@ size_t Eviction::Excess(size_t more) {
 
 bool Eviction::HasRoomFor(size_t bytes) {
   if (!Applies() || Excess(bytes) <= SpillableBytes()) return true;
-  if (services_.config.maxmemory_policy == Policy::kNoEviction) return false;
-  for (int i = 0; i < services_.keyspace.database_count(); ++i)
-    if (const store::Database& db = services_.keyspace.db(i); (OnlyVolatile() ? db.volatile_count() : db.size()) != 0)
-      return true;
-  return false;
+  return services_.config.maxmemory_policy != Policy::kNoEviction && pool_.CountEvictable() != 0;
 }
 
 Eviction::Result Eviction::EvictForCommand(size_t request_bytes) {
@@ -209,11 +207,8 @@ void Eviction::CatchUp() {
 
 void Eviction::Check() {
   if (services_.tiering != nullptr) Measure(MonotonicUs());  // Tiering calls Used() below the limit too
-  if (limit() == 0 || services_.config.maxmemory_policy == Policy::kNoEviction) {
-    recent_writes_.reset();
-  } else if (!recent_writes_) {
-    recent_writes_.emplace(services_.keyspace);
-  }
+  estimate_with_room_ = 0;
+  pool_.SpareRecentWrites(limit() != 0 && services_.config.maxmemory_policy != Policy::kNoEviction);
   if (limit() == 0) {
     running_ = false;
     Note(Result::kEnough, MonotonicUs());
@@ -226,7 +221,7 @@ void Eviction::Check() {
 }
 
 void Eviction::OptionsChanged() {
-  pool_.clear();  // scores of another policy mean something else
+  pool_.Clear();
   Check();
 }
 
@@ -239,15 +234,12 @@ Eviction::Result Eviction::Run(size_t excess, size_t goal, int64_t start_us) {
   Result result = Result::kRunning;
   for (int keys = 1;; ++keys) {
     const Found found = EvictOne(excess);
-    if (found == Found::kNone) result = Result::kFull;
+    if (found == Found::kNone && result != Result::kEnough) result = Result::kFull;
     if (found != Found::kYes) break;
     const size_t data = Data();
     const size_t freed = data_before > data ? data_before - data : 0;
-    if (freed >= excess) {
-      result = Result::kEnough;
-      break;
-    }
-    if (freed >= goal) break;
+    if (freed >= excess) result = Result::kEnough;
+    if (freed >= std::min(goal, excess) + (pool_.has_many_keys() ? kSpareBytes : 0)) break;
     if (keys % kKeysPerClockReading == 0 && slice.IsOver()) break;
   }
   running_ = result == Result::kRunning;
@@ -285,121 +277,15 @@ bool Eviction::IsEvicting(int64_t now_us) const {
 void Eviction::ResetFigures() { exceeded_total_us_ = exceeded_since_us_ = 0; }
 
 Eviction::Found Eviction::EvictOne(size_t excess) {
-  const Policy policy = services_.config.maxmemory_policy;
-  const bool random = policy == Policy::kAllKeysRandom || policy == Policy::kVolatileRandom;
   // Locks are short. Otherwise a slot that is nearly always locked would push out the keys of all other slots.
   constexpr uint64_t kShareOfLimit = 32;
-  return random ? EvictRandom() : EvictFromPool(/*awaits_locked_keys=*/excess < limit() / kShareOfLimit);
-}
-
-// The newest keys stay, unless several rounds of sampling have found no others.
-bool Eviction::IsSpared(const store::Database& db, std::string_view key, int round) const {
-  constexpr uint64_t kShareOfKeys = 8;
-  return recent_writes_ && round < kRounds / 2 && recent_writes_->IsAmongLast(db.size() / kShareOfKeys + 1, key);
-}
-
-Eviction::Found Eviction::EvictRandom() {
-  const int count = services_.keyspace.database_count();
-  bool any = false;
-  for (int i = 0; i < count * (any ? kRounds : 1); ++i) {
-    store::Database& db = services_.keyspace.db(next_db_++ % count);
-    next_db_ %= count;
-    if ((OnlyVolatile() ? db.volatile_count() : db.size()) == 0) continue;
-    any = true;
-    const store::EntryRef entry = Draw(db);
-    if (!entry || services_.keyspace.IsLocked(entry.key()) || IsSpared(db, entry.key(), i / count)) continue;
-    Erase(db, std::string(entry.key()));
-    return Found::kYes;
-  }
-  return any ? Found::kNotYet : Found::kNone;
-}
-
-Eviction::Found Eviction::EvictFromPool(bool awaits_locked_keys) {
-  store::Keyspace& keyspace = services_.keyspace;
-  const bool only_volatile = OnlyVolatile();
-  for (int round = 0; round < kRounds; ++round) {
-    bool any = false;
-    for (int i = 0; i < keyspace.database_count(); ++i) {
-      store::Database& db = keyspace.db(i);
-      if ((only_volatile ? db.volatile_count() : db.size()) == 0) continue;
-      any = true;
-      Sample(db);
-    }
-    if (!any) return Found::kNone;
-    while (!pool_.empty()) {
-      const Candidate best = std::move(pool_.back());
-      pool_.pop_back();
-      if (best.db >= keyspace.database_count()) continue;
-      if (keyspace.IsLocked(best.key)) {
-        if (awaits_locked_keys) return Found::kNotYet;
-        continue;
-      }
-      store::Database& db = keyspace.db(best.db);
-      const store::EntryRef entry = db.Peek(best.key);
-      // One that was used since it was sampled has earned its stay.
-      if (!entry || (only_volatile && !entry.has_expiry()) || Score(entry) < best.score) continue;
-      if (IsSpared(db, best.key, round)) continue;
-      Erase(db, best.key);
-      return Found::kYes;
-    }
-  }
-  return Found::kNotYet;
-}
-
-void Eviction::Erase(store::Database& db, std::string_view key) {
+  const EvictionPool::Victim victim = pool_.Take(/*awaits_locked_keys=*/excess < limit() / kShareOfLimit);
+  if (victim.found != Found::kYes) return victim.found;
   const int64_t start_us = services_.latency.on() ? MonotonicUs() : 0;
-  // One that has expired goes as expired.
-  db.Erase(key, store::EraseReason::kEvicted);
+  // A key that has expired goes as expired.
+  services_.keyspace.db(victim.db).Erase(victim.key, store::EraseReason::kEvicted);
   if (start_us != 0) services_.latency.Offer("eviction-del", MonotonicUs() - start_us);
-}
-
-store::EntryRef Eviction::Draw(store::Database& db) {
-  return OnlyVolatile() ? db.RandomVolatileEntry() : db.RandomEntry();
-}
-
-// The higher, the sooner it goes.
-uint64_t Eviction::Score(store::EntryRef entry) const {
-  switch (services_.config.maxmemory_policy) {
-    case Policy::kVolatileTtl:
-      return UINT64_MAX - static_cast<uint64_t>(entry.expiry_ms());
-    case Policy::kAllKeysLfu:
-    case Policy::kVolatileLfu:
-      return 255 - services_.keyspace.Frequency(entry);
-    case Policy::kAllKeysAdaptive:
-    case Policy::kVolatileAdaptive:
-      return services_.keyspace.usage_clock().Coldness(entry.access_bits(), entry.TotalBytes());
-    default:
-      return services_.keyspace.IdleSeconds(entry);
-  }
-}
-
-void Eviction::Sample(store::Database& db) {
-  const uint64_t keys = OnlyVolatile() ? db.volatile_count() : db.size();
-  const uint64_t factor = services_.keyspace.access_policy() == store::AccessPolicy::kAdaptive ? 2 : 1;
-  // More samples than keys would draw the same ones again.
-  const auto samples = std::min<uint64_t>(static_cast<uint64_t>(services_.config.maxmemory_samples) * factor, keys * 2);
-  for (uint64_t i = 0; i < samples; ++i) {
-    const store::EntryRef entry = Draw(db);
-    if (!entry) return;
-    Offer(db.index(), entry.key(), Score(entry));
-  }
-}
-
-void Eviction::Offer(int db, std::string_view key, uint64_t score) {
-  const auto below = [](const Candidate& candidate, uint64_t wanted) { return candidate.score < wanted; };
-  auto at = std::lower_bound(pool_.begin(), pool_.end(), score, below);
-  for (auto same = at; same != pool_.end() && same->score == score; ++same)
-    if (same->db == db && same->key == key) return;
-  if (pool_.size() == kPoolSize) {
-    if (at == pool_.begin()) return;  // no better than what is there
-    --at;
-    std::rotate(pool_.begin(), pool_.begin() + 1, at + 1);  // the worst makes room, its string is used again
-    at->score = score;
-    at->db = db;
-    at->key.assign(key);
-    return;
-  }
-  pool_.insert(at, Candidate{score, db, std::string(key)});
+  return Found::kYes;
 }
 
 }  // namespace tessera

@@ -1,7 +1,6 @@
 // maxmemory: makes room when used memory is above the limit, by deleting keys as maxmemory-policy says.
 //
-// Which key is worst is found as Redis does: a few keys at random from each database, the best candidates of all
-// samples kept in a pool across calls. What is deleted is propagated as DEL or UNLINK (lazyfree-lazy-eviction).
+// memory/eviction_pool.h chooses the keys. What is deleted is propagated as DEL or UNLINK (lazyfree-lazy-eviction).
 //
 // When much has to go (the limit was lowered), a call stops after the time that maxmemory-eviction-tenacity allows and
 // the loop goes on with it, a slice a turn. Until then every command frees as much as was added since the last one, so
@@ -16,22 +15,15 @@
 
 #include <cstdint>
 #include <functional>
-#include <optional>
-#include <string>
-#include <vector>
 
 #include "server/config/config.h"
 #include "server/execution/services.h"
 #include "server/memory/compaction_policy.h"
 #include "server/memory/container_guard.h"
-#include "server/memory/recent_writes.h"
-#include "server/store/entry.h"
+#include "server/memory/eviction_pool.h"
 
 namespace tessera {
 
-namespace store {
-class Database;
-}
 class LazyFree;
 class MemoryMeter;
 
@@ -53,6 +45,7 @@ class Eviction {
   // See compaction_policy.h for both.
   void SetCeiling(uint64_t bytes, MemoryPressure pressure) {
     ceiling_ = bytes;
+    estimate_with_room_ = 0;
     if (pressure == MemoryPressure::kCritical) guard_.ReadAgain();
   }
   // `free_other_memory` is called before keys are evicted or writes refused. While it returns true, neither happens.
@@ -88,12 +81,7 @@ class Eviction {
   void ResetFigures();
 
  private:
-  struct Candidate {
-    uint64_t score;  // the higher, the sooner it goes
-    int db;
-    std::string key;
-  };
-  enum class Found : uint8_t { kYes, kNone, kNotYet };
+  using Found = EvictionPool::Found;
 
   bool Applies() const;
   Result EvictForCommand(size_t request_bytes);
@@ -103,15 +91,6 @@ class Eviction {
   Result Note(Result result, int64_t now_us);
   void WarnOfCeiling(int64_t now_us);
   Found EvictOne(size_t excess);
-  Found EvictFromPool(bool awaits_locked_keys);
-  Found EvictRandom();
-  bool IsSpared(const store::Database& db, std::string_view key, int round) const;
-  void Erase(store::Database& db, std::string_view key);
-  uint64_t Score(store::EntryRef entry) const;
-  void Sample(store::Database& db);
-  void Offer(int db, std::string_view key, uint64_t score);
-  store::EntryRef Draw(store::Database& db);
-  bool OnlyVolatile() const;
   int64_t TimeLimitUs() const;
   size_t BeingFreed() const;
   struct Unexplained {
@@ -127,8 +106,9 @@ class Eviction {
   MemoryMeter& meter_;
   const LazyFree& lazy_free_;
   std::function<bool()> free_other_memory_;
-  std::vector<Candidate> pool_;  // ascending by score
-  std::optional<RecentWrites> recent_writes_;  // while keys may be evicted
+  EvictionPool pool_{services_.config, services_.keyspace};
+  // While both stay below these marks, a command has room without a new measurement.
+  size_t estimate_with_room_ = 0, data_with_room_ = 0;
   uint64_t ceiling_ = 0;
   ContainerGuard guard_;
   uint64_t evicted_bytes_ = 0;  // since the start
@@ -140,7 +120,6 @@ class Eviction {
   uint64_t measured_freed_ = 0;  // LazyFree's figures then
   uint64_t measured_handed_ = 0;
   int64_t unexplained_at_rest_ = 0;  // see DivideUnexplained
-  int next_db_ = 0;                  // the random policies take turns
   int64_t exceeded_since_us_ = 0;
   int64_t exceeded_total_us_ = 0;
 };

@@ -18,8 +18,8 @@ class RecentWrites final : private store::ChangeObserver {
   ~RecentWrites() override { keyspace_.RemoveObserver(this); }
   RecentWrites(const RecentWrites&) = delete;
 
-  bool IsAmongLast(uint64_t writes, std::string_view key) const {
-    const uint32_t later_writes = last_number_ - numbers_[PlaceOf(key)];
+  bool IsAmongLast(uint64_t writes, uint64_t hash) const {
+    const uint32_t later_writes = last_number_ - numbers_[hash % numbers_.size()];
     return later_writes < writes && later_writes < kWritesMax;
   }
 

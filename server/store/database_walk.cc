@@ -99,6 +99,32 @@ EntryRef Database::RandomVolatileEntry() const {
   return {};
 }
 
+void Database::Sample(const Sampling& sampling, std::vector<EntryRef>& entries) {
+  constexpr uint64_t kKeysPerCandidateMax = 3;
+  entries.clear();
+  KeyspaceTables& all = *tables_;
+  const uint64_t candidates = sampling.only_volatile ? all.volatile_count : all.size;
+  if (candidates == 0) return;
+  if (sampling.count >= 2 * size_t{Bucket::kPlaces} && candidates * kKeysPerCandidateMax >= all.size) {
+    // A slot is drawn in proportion to its keys, so nearly every slot must be able to give the same number.
+    const size_t each = sampling.by_bucket ? std::clamp<size_t>(all.size / all.tables.size(), 1, Bucket::kPlaces) : 1;
+    const size_t wanted = sampling.count * all.size / candidates;
+    entries.resize(wanted + each);
+    size_t found = 0;
+    for (size_t tries = 0; found < wanted && tries < wanted; ++tries) {
+      const Table& table = all.tables[all.RandomSlot(context())];
+      found += table.SampleBucket(context(), all.sample_position, std::span(entries).subspan(found, each));
+    }
+    entries.resize(found);
+    if (candidates != all.size) std::erase_if(entries, [](EntryRef entry) { return !entry.has_expiry(); });
+  }
+  while (entries.size() < sampling.count) {
+    const EntryRef entry = sampling.only_volatile ? RandomVolatileEntry() : RandomEntry();
+    if (!entry) return;
+    entries.emplace_back(entry).Prefetch();
+  }
+}
+
 int64_t Database::AverageTtlMs() const {
   __int128 sum = 0;  // an expiry may be as late as 64 bits can say
   int count = 0;

@@ -287,6 +287,13 @@ class Database {
   // The same among keys with an expiry, however few they are. Null when there is none, or when very many keys have just
   // lost theirs; the next call then goes on from there.
   EntryRef RandomVolatileEntry() const;
+  // Sets `entries` to about `count` candidates for eviction. Their cache misses overlap. With `by_bucket`, neighbours
+  // come together, which is faster. A caller that evicts all its samples would then fill the table unevenly.
+  struct Sampling {
+    size_t count;
+    bool only_volatile, by_bucket;
+  };
+  void Sample(const Sampling& sampling, std::vector<EntryRef>& entries);
 
   // ---- slots (cluster mode; 0 or nothing otherwise)
   uint64_t CountInSlot(uint16_t slot) const;

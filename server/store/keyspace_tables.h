@@ -91,6 +91,7 @@ struct KeyspaceTables {
   // How many values have each feature, by slot. No count is zero.
   std::map<const Feature*, std::map<uint16_t, uint64_t>> features;
 
+  uint32_t sample_position = 0;  // of Table::SampleBucket
   // Where RandomVolatileEntry goes on.
   struct {
     uint32_t slot = 0;

@@ -1,6 +1,7 @@
 #include "server/store/table.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "server/store/check.h"
 #include "server/store/entry_block.h"
@@ -317,6 +318,29 @@ EntryRef Table::RandomEntry(StoreContext& context) const {
   }
   STORE_CHECK(!"a table with entries has one");
   return {};
+}
+
+size_t Table::SampleBucket(StoreContext& context, uint32_t& position, std::span<EntryRef> entries) const {
+  constexpr uint32_t kGoldenStride = 0x9e3779b9, kStridesAhead = 4;
+  const auto bucket_at = [this](uint32_t at) -> const Bucket* {
+    const BucketArray& array = ArrayOf(at);
+    const auto index = resize_ != nullptr ? array.HomeOf(at) : static_cast<uint32_t>(uint64_t{at} * array.total() >> 32);
+    return !array.empty() && array.Exists(index) ? &array[index] : nullptr;
+  };
+  const Bucket* bucket = bucket_at(position += kGoldenStride);
+  PrefetchLine(bucket_at(position + kStridesAhead * kGoldenStride));
+  if (bucket == nullptr) return 0;
+  uint32_t places = bucket->Used();
+  if (const auto used = static_cast<uint32_t>(std::popcount(places)); used > entries.size()) {
+    places |= places << Bucket::kPlaces;  // begin at a random entry, and wrap around
+    for (uint32_t skipped = context.RandomBelow(used); skipped > 0; --skipped) places &= places - 1;
+  }
+  size_t count = 0;
+  for (; places != 0 && count < entries.size(); places &= places - 1) {
+    entries[count] = EntryAt(context, *bucket, static_cast<uint32_t>(std::countr_zero(places)) % Bucket::kPlaces);
+    PrefetchLine(entries[count++].block());
+  }
+  return count;
 }
 
 uint64_t Table::NextVolatile(StoreContext& context, uint64_t position, EntryRef& found, size_t& cost) {
