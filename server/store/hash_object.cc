@@ -48,6 +48,7 @@ const FlatForm* Hash::flat_form() const {
       hash->expiries_ = new FieldExpiries(hash->tree_.seed());
       hash->expiries_->Restore(rest);
     }
+    (void)hash->FirstElementExpiryMs();  // fills the cache, which parallel readers must not do
     return hash;
   };
   static constexpr FlatForm kForm = {Type::kHash, "hash", nullptr, kFlatten, kRestore};
@@ -102,6 +103,18 @@ bool Hash::OverwriteLongValue(const ElementTree::Cursor& field, std::string_view
   }
   Expect(tree_.count(), limits);
   return is_new ? SetResult::kAdded : SetResult::kUpdated;
+}
+
+bool Hash::Append(std::string_view field, std::string_view value, const HashLimits& limits) {
+  const bool stays_small = !tree_.limited() && tree_.count() < limits.entries_max &&
+                           field.size() <= limits.value_bytes_max && value.size() <= limits.value_bytes_max &&
+                           !tree_.Outgrows(field.size() + value.size());
+  if (!stays_small || has_inline_times()) return false;
+  PackBuffer element;
+  AppendPacked(field, &element);
+  AppendPacked(value, &element);
+  tree_.PushBack(element);
+  return true;
 }
 
 void Hash::Expect(uint64_t count, const HashLimits& limits) {

@@ -51,6 +51,8 @@ class Hash final : public Object {
   const ElementTree& elements() const { return tree_; }
 
   enum class SetResult : uint8_t { kAdded, kUpdated };
+  // Adds a field that is known to be new, without a search. Returns false unless the hash stays small and has no TTLs.
+  bool Append(std::string_view field, std::string_view value, const HashLimits& limits);
   SetResult Set(std::string_view field, std::string_view value, const HashLimits& limits,
                 int64_t expiry_ms = kNoExpiry);
   // The same, but an expiry stays.

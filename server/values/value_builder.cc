@@ -5,6 +5,7 @@
 #include "persistence/rdb/module_io.h"
 #include "server/store/array_object.h"
 #include "server/store/check.h"
+#include "server/store/hash.h"
 #include "server/store/hash_object.h"
 #include "server/store/list_object.h"
 #include "server/values/limits.h"
@@ -58,6 +59,7 @@ void ValueBuilder::String(const EntryHeader& header, std::string_view value) {
 void ValueBuilder::BeginHash(const EntryHeader& header, uint64_t, bool) {
   static_assert(persistence::kNoExpiry == store::kNoExpiry);
   Begin(header, std::make_unique<store::Hash>(seed_));
+  field_hashes_.reset();
 }
 
 bool ValueBuilder::Fits(std::string_view element) {
@@ -68,6 +70,10 @@ bool ValueBuilder::Fits(std::string_view element) {
 
 void ValueBuilder::Pair(std::string_view field, std::string_view value, int64_t expiry_ms) {
   if (!error().empty() || !Fits(field) || !Fits(value)) return;
+  const size_t bit = store::HashKey(field, seed_) % field_hashes_.size();
+  const bool is_new = !field_hashes_[bit];
+  field_hashes_.set(bit);
+  if (is_new && expiry_ms == store::kNoExpiry && As<store::Hash>().Append(field, value, HashLimitsOf(config_))) return;
   // Of duplicates the first one stays: Redis finds that one.
   if (!flaw_.empty() && As<store::Hash>().Find(field).valid()) return;
   if (As<store::Hash>().Set(field, value, HashLimitsOf(config_), expiry_ms) != store::Hash::SetResult::kAdded) {

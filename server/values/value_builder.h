@@ -7,6 +7,7 @@
 // is found here.
 #pragma once
 
+#include <bitset>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -97,6 +98,7 @@ class ValueBuilder final : public persistence::SnapshotVisitor {
   std::string key_;
   BuiltValue value_;
   std::unique_ptr<MemberBatch> batch_;  // the value is empty until this ends
+  std::bitset<1024> field_hashes_;      // of the hash so far; it spares most searches for a duplicate
   // Of a stream: where its parts go just now.
   persistence::StreamInfo stream_info_;
   store::StreamGroup* group_ = nullptr;
