@@ -15,6 +15,7 @@ BARS = [
     ("CPU per SET, pipeline of 16", "defaults --pipeline 16", "SET"),
     ("CPU per GET, pipeline of 16", "defaults --pipeline 16", "GET"),
     ("CPU per GET, pipeline of 64", "defaults --pipeline 64", "GET"),
+    ("CPU per SET in a full cache", "full_cache", "allkeys-lru"),
     ("CPU per GET of 256 KB", "payloads", "GET, 256 KB"),
     ("CPU per rate-limiting script", "scripts", "token bucket"),
     ("Memory per small key", "compare memory", "cluster | no"),
