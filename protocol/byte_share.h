@@ -17,6 +17,24 @@ class ByteShare {
   ByteShare& operator=(const ByteShare&) = delete;
   ~ByteShare() { Set(0); }
 
+  // While it lives, another thread may change the share. The change is added to `sum`, and not to the total.
+  class Deferral {
+   public:
+    Deferral(ByteShare& share, size_t& sum) : share_(share), sum_(sum), total_(std::move(share.total_)) {
+      sum_ -= share_.bytes_;
+    }
+    Deferral(const Deferral&) = delete;
+    ~Deferral() {
+      sum_ += share_.bytes_;
+      share_.total_ = std::move(total_);
+    }
+
+   private:
+    ByteShare& share_;
+    size_t& sum_;
+    Total total_;
+  };
+
   // Moves the share to another total. Null stands for none.
   void CountIn(Total total) {
     const size_t bytes = bytes_;

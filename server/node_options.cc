@@ -11,6 +11,7 @@
 #include "server/cluster/failover_group.h"
 #include "server/config/options.h"
 #include "server/config/special_options.h"
+#include "server/memory/container_memory.h"
 #include "server/node_shell.h"
 #include "server/process/crash_report.h"
 #include "server/process/open_files.h"
@@ -20,6 +21,14 @@
 namespace tessera {
 
 using config::Config;
+
+// The nodes in one container divide its cores as they divide its memory.
+static size_t WantedIoThreads(const Config& config) {
+  constexpr size_t kAutoMax = 16;
+  if (config.io_threads != config::kAutoNumber) return static_cast<size_t>(config.io_threads);
+  return std::clamp<size_t>(UsableCores() * config.container_share.numerator / config.container_share.denominator, 1,
+                            kAutoMax);
+}
 
 // Subscribers run in this order. For example, TLS must be configured before the TLS port opens.
 void Node::Shell::WireOptions(config::Options& options) {
@@ -121,16 +130,23 @@ void Node::Shell::WireTlsOptions(config::Options& options) {
 void Node::Shell::WireNetworkOptions(config::Options& options) {
   const auto use_io_threads = [this](const Config& now, const Config&) {
     io_threads.HelpAlways(now.io_threads_always_active);
+    const size_t wanted = WantedIoThreads(now);
+    loop.set_reads_one_ahead(now.io_threads_always_active && wanted > 1);
     try {
-      io_threads.Resize(static_cast<size_t>(now.io_threads));
+      io_threads.Resize(wanted);
     } catch (const ThreadError& error) {
-      log::Warning("Only {} of {} io-threads run: {}", io_threads.helpers().size() + 1, now.io_threads, error.what());
+      log::Warning("Only {} of {} io-threads run: {}", io_threads.count(), wanted, error.what());
       return std::string(error.what());
     }
     return std::string();
   };
   use_io_threads(config, config);
   options.Subscribe({"io-threads", "io-threads-always-active"}, use_io_threads);
+  constexpr int kCoresCheckMs = 2000;  // a container's quota can change while it runs
+  loop.Every(kCoresCheckMs, [this, use_io_threads, known = WantedIoThreads(config)]() mutable {
+    const size_t wanted = WantedIoThreads(config);
+    if (std::exchange(known, wanted) != wanted) use_io_threads(config, config);
+  });
   const auto announce_maintenance = [this](const Config& now, const Config&) {
     clients.maintenance().set_enabled(now.maintenance_notifications);
     return std::string();

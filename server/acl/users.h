@@ -64,6 +64,11 @@ class Users {
   Verdict Judge(const User& user, const CommandRow& row, Request::Argv argv, int db) {
     return user.Judge(Begin(row, argv, db));
   }
+  // The same for any thread, which brings its own `request`.
+  Verdict Judge(const User& user, const CommandRow& row, Request::Argv argv, int db, Request& request) const {
+    request.Begin(commands_.Of(row), row, argv, db);
+    return user.Judge(request);
+  }
   // Whether the command may read whatever key it finds.
   bool MayReadEveryKey(const User& user, const CommandRow& row, Request::Argv argv, int db) {
     return user.unlimited() || user.AllowsEveryKey(Begin(row, argv, db));

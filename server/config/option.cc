@@ -107,6 +107,7 @@ std::optional<int64_t> ParseNumber(const Option& option, Words words, std::strin
       return flags;
     }
     case Kind::kInteger:
+      if ((option.flags & kTakesAuto) != 0 && protocol::EqualsIgnoreCase(words[0], "auto")) return kAutoNumber;
       value = protocol::ParseInt64(words[0]);
       if (!value && (option.flags & kTakesUnits) != 0) value = ParseMemory(option, words[0], error);
       if (!value) error = "argument couldn't be parsed into an integer";
@@ -128,6 +129,7 @@ std::optional<int64_t> ParseNumber(const Option& option, Words words, std::strin
 }
 
 std::string NumberText(const Option& option, int64_t value) {
+  if ((option.flags & kTakesAuto) != 0 && value == kAutoNumber) return "auto";
   switch (option.kind) {
     case Kind::kBool:
       if (value <= 1) return value != 0 ? "yes" : "no";

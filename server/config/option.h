@@ -39,7 +39,9 @@ enum OptionFlag : uint16_t {
   kUniform = 1 << 9,       // it should be the same on all nodes of a cluster or a group
   kStrict = 1 << 10,       // safety depends on it, so an invalid value stops the start even with kListedIfSet
   kTakesUnits = 1 << 11,   // a kInteger that may also be written as "1mb"
+  kTakesAuto = 1 << 12,    // a positive kInteger that may also be "auto", which is stored as kAutoNumber
 };
+inline constexpr int64_t kAutoNumber = 0;
 
 struct Choice {
   std::string_view name;

@@ -22,6 +22,7 @@ std::string ValueSyntax(const Option& option) {
   switch (option.kind) {
     case Kind::kInteger:
       if (option.min == INT_MIN) return "number";
+      if ((option.flags & kTakesAuto) != 0) return fmt::format("{} to {}, or auto", option.min, option.max);
       return option.max < INT_MAX ? fmt::format("{} to {}", option.min, option.max)
                                   : fmt::format("number from {}", option.min);
     case Kind::kOctal:

@@ -175,10 +175,11 @@ constexpr Option kOptions[] = {
     Number<&Config::maxmemory_clients>(Kind::kMemoryOrPercent, "maxmemory-clients", "0", -100, kLongMax)
         .Described("Memory for the buffers of all clients together, in bytes or as a percentage of maxmemory. The "
                    "largest clients are disconnected first. 0 means no limit."),
-    Int<&Config::io_threads>("io-threads", "1", 1, 256)
-        .Described("Number of threads for client I/O, including the main thread."),
+    Int<&Config::io_threads>("io-threads", "1", 1, 256, kTakesAuto)
+        .Described("Number of threads for client I/O and plain reads, including the main thread. 'auto' is one for "
+                   "each core that the process may use, up to 16."),
     Bool<&Config::io_threads_always_active>("io-threads-always-active", "no", kHidden)
-        .Described("For tests: use the I/O threads even when there is little work."),
+        .Described("For tests: the I/O threads take all the work they can, even when there is little."),
     Bool<kAlwaysSo>("io-threads-do-reads", "no", kImmutable)
         .Described("In Redis, lets the I/O threads read requests.")
         .IgnoredBecause("I/O threads always read as well as write"),

@@ -34,16 +34,19 @@ struct Tally {
 };
 
 // No other function updates a command's statistics.
-[[gnu::always_inline]] inline void AddToStatistics(Services& services, Session& session, const CommandRow& row,
-                                                   const Tally& tally) {
+[[gnu::always_inline]] inline void AddToStatistics(Services& services, const CommandRow& row, const Tally& tally) {
   Stats::PerCommand& command = services.stats.Of(row);
   services.stats.commands_processed += tally.calls;
-  session.commands += tally.calls;
   command.calls += tally.calls;
   command.failed_calls += tally.failed;
   command.rejected_calls += tally.rejected;
   command.usec += tally.usec;
   if (tally.latency_us && services.config.latency_tracking) command.latency.Add(*tally.latency_us, tally.calls);
+}
+[[gnu::always_inline]] inline void AddToStatistics(Services& services, Session& session, const CommandRow& row,
+                                                   const Tally& tally) {
+  session.commands += tally.calls;
+  AddToStatistics(services, row, tally);
 }
 
 // Replies with the error in place of the command, and counts both. `row` is null if the command is unknown.
@@ -68,6 +71,16 @@ inline bool MayBeLarge(const config::Config& config, Argv argv, size_t reply_byt
   for (const std::string_view argument : argv) request_bytes_max += kFramingMax + argument.size();
   return request_bytes_max >= static_cast<uint64_t>(config.commandlog_request_larger_than) ||
          reply_bytes >= static_cast<uint64_t>(config.commandlog_reply_larger_than);
+}
+
+// Whether RecordCommand may do more for a client's successful read than to count and to sample it.
+inline bool NeedsOwnRecord(const CommandContext& context, int64_t duration_us, size_t reply_bytes) {
+  const Services& services = context.services;
+  // maxmemory-clients looks at the client, and not at its command.
+  return CountCommandObservers(services, context.session) > int{services.client_limits.on()} ||
+         duration_us >= RequestSampler::kSlowUs ||
+         static_cast<uint64_t>(duration_us) >= static_cast<uint64_t>(services.config.slowlog_log_slower_than) ||
+         MayBeLarge(services.config, context.argv, reply_bytes);
 }
 
 // A command across shards counts as the client has sent it, on the node that coordinates it. It may hold the loop

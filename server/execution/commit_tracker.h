@@ -53,6 +53,9 @@ class CommitTracker final : private store::ChangeObserver {
   uint64_t change_count() const { return key_changes_ + stream_.position(); }
   // The position that the reply to a command waits for; 0 if it shows nothing that is pending.
   StreamPosition DependencyOf(const CommandRow& row, std::span<const std::string_view> argv, bool changed);
+  // After IndexKeys and until the next change, any thread may call IsPending.
+  void IndexKeys() { keys_->IndexRecent(committed_); }
+  bool IsPending(std::string_view key) const { return keys_->IndexedPositionOf(key, committed_) > committed_; }
   // The running command shows a key that it does not name. Its reply waits like that of a write.
   void ShowOtherKey() { ++key_changes_; }
   // Something has changed that any reply may show.

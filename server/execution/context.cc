@@ -5,6 +5,7 @@
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/parallel_reader.h"
 #include "server/execution/trial.h"
 #include "server/records/stats.h"
 
@@ -31,6 +32,8 @@ store::Touch TouchOf(const Session& session) { return session.no_touch ? store::
 }  // namespace
 
 [[gnu::flatten]] store::EntryRef CommandContext::Find(std::string_view key) {
+  if (parallel != nullptr) [[unlikely]]
+    return parallel->Find(*this, key, TouchOf(session));
   const store::EntryRef entry = db().Lookup(key, {TouchOf(session), ViewerOf(session, config)});
   ++(entry ? stats.keyspace_hits : stats.keyspace_misses);
   if (!entry) Notify('m', "keymiss", key);
@@ -38,6 +41,8 @@ store::Touch TouchOf(const Session& session) { return session.no_touch ? store::
 }
 
 store::EntryRef CommandContext::FindUntouched(std::string_view key) {
+  if (parallel != nullptr) [[unlikely]]
+    return parallel->Find(*this, key, store::Touch::kNo);
   const store::EntryRef entry = FindToInspect(key);
   if (!entry) Notify('m', "keymiss", key);
   return entry;

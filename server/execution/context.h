@@ -25,6 +25,7 @@ namespace tessera {
 using Argv = std::span<const std::string_view>;
 
 struct KeyWait;
+class ParallelReader;
 class Trial;
 
 struct CommandContext {
@@ -38,6 +39,7 @@ struct CommandContext {
   const config::Config& config = services.config;
   Trial* trial = nullptr;  // set if `keyspace` holds copies of keys
   Stats& stats = services.stats;
+  ParallelReader* parallel = nullptr;  // set on an I/O thread, where the handler must change nothing
 
   store::Database& db() { return keyspace.db(session.db); }
 

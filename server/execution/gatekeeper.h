@@ -27,6 +27,11 @@ class Gatekeeper {
   // Whether a read that has just passed does so with these arguments too. Nothing is counted or logged.
   virtual bool PassesAgain(Session& session, const CommandRow& row, Argv argv) = 0;
 
+  // The gates of plain reads on I/O threads. The first checks the server's state, and may evict keys. If it returns
+  // true, any thread may call the second until anything changes. The caller checks the client's state and permissions.
+  virtual bool AreOpenToReads(int64_t now_us) = 0;
+  virtual bool ServesRead(const Session& session, uint16_t slot) const = 0;
+
   // The reply of the first gate that refuses. The cluster's replies have the code kNotServedHere or kKeyIsMoving.
   virtual Error Refusal(Session& session, const CommandRow& row, Argv argv) = 0;
 

@@ -37,6 +37,15 @@ class PendingKeys {
   // At or after the key's last change, unless that is committed.
   StreamPosition PositionOf(std::string_view key, StreamPosition committed) {
     IndexRecent(committed);
+    return IndexedPositionOf(key, committed);
+  }
+  // Its two steps.
+  void IndexRecent(StreamPosition committed) {
+    for (const Entry& change : recent_)
+      if (change.position > committed) Index(change, committed);
+    recent_.clear();
+  }
+  StreamPosition IndexedPositionOf(std::string_view key, StreamPosition committed) const {
     const uint64_t hash = store::HashKey(key, 0);
     const Bucket& bucket = buckets_[hash % kBuckets];
     StreamPosition position = std::max(all_, bucket.any_key);
@@ -62,11 +71,6 @@ class PendingKeys {
     StreamPosition any_key = 0;   // of its latest key that is in neither place
   };
 
-  void IndexRecent(StreamPosition committed) {
-    for (const Entry& change : recent_)
-      if (change.position > committed) Index(change, committed);
-    recent_.clear();
-  }
   // Entries at or below `committed` are free.
   void Index(const Entry& change, StreamPosition committed) {
     Bucket& bucket = buckets_[change.hash % kBuckets];

@@ -25,6 +25,7 @@
 #include "server/requests/end_session.h"
 #include "server/requests/input_loop.h"
 #include "server/store/keyspace.h"
+#include "server/threads/io_threads.h"
 
 namespace tessera {
 namespace {
@@ -177,7 +178,7 @@ void Connection::OnReadable() {
   session_.network_in += static_cast<uint64_t>(input.received);
   stats.net_input_bytes += static_cast<uint64_t>(input.received);
   session_.last_interaction_us = frontend_.loop().now().mono_us;
-  Process(input);
+  frontend_.services().io_threads.on() ? ProcessAndCount(input) : Process(input);
   AfterProcessing();
 }
 
@@ -250,10 +251,13 @@ void Connection::ProcessBuffered() {
 void Connection::Process(ReadBuffers& input) {
   const std::string_view bytes = input.bytes;
   size_t used = 0;
-  if (MayProcess())
+  if (MayProcess()) {
     used = proxy_ == nullptr ? Execute(input) : Forward(input);
-  else if (input.parsed)
+  } else if (input.parsed) {
+    used = input.requests.begin;  // an I/O thread has executed the requests before it
     reader_.Rewind();
+    frontend_.ScheduleFlush(*this);
+  }
   if (!closed_) reader_.Consume(bytes, used, frontend_.spare_input_);
   if (used > kBytesPerRead) input.requests.ReleaseSpare();
   if ((reader_.capacity() | session_.transaction.bytes | session_.input.bytes()) != 0) CountInput();

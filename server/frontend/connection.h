@@ -6,7 +6,8 @@
 // client, once the reply barrier releases them (connection_output.cc).
 //
 // When several clients are ready, all are read and parsed first (read_ahead.h). When many are, the I/O threads call
-// ReadAhead or Send for several connections at once, while the loop thread does nothing else (threads/io_threads.h).
+// ReadAhead, ExecuteReads or Send for several connections at once, while the loop thread does nothing else
+// (threads/io_threads.h).
 #pragma once
 
 #include <sys/uio.h>
@@ -19,6 +20,7 @@
 
 #include "server/clients/session.h"
 #include "server/execution/held_output.h"
+#include "server/execution/parallel_reader.h"
 #include "server/net/byte_stream.h"
 #include "server/net/event_loop.h"
 #include "server/requests/request_reader.h"
@@ -55,6 +57,13 @@ class Connection final : public SessionLink,
   // Prepares a read that precedes OnReady. Returns false if this connection cannot be read ahead now.
   bool BeginReadAhead(ReadBuffers& input, std::span<char> buffer);
   void ReadAhead();  // any thread
+  // After ReadAhead, on any thread (connection_parallel.cc). With `may_reply`, the replies are sent at once if
+  // possible.
+  struct ParallelResult {
+    size_t sent_bytes = 0;
+    bool is_complete = false;  // nothing is left for OnReady
+  };
+  ParallelResult ExecuteReads(ParallelReader& reader, const ParallelReader::Batch& batch, bool may_reply);
 
   // At the end of a loop iteration.
   void Flush();
@@ -103,9 +112,13 @@ class Connection final : public SessionLink,
   bool ParseOrYield(ReadBuffers& input, size_t from);
   // Executes as much of the input as is allowed now, and buffers the rest.
   void Process(ReadBuffers& input);
+  void ProcessAndCount(ReadBuffers& input);  // by the reason why no I/O thread has executed the commands
   void ProcessBuffered();
   // Returns the number of bytes consumed.
   size_t Execute(ReadBuffers& input);
+  // The steps of ExecuteReads. The first returns whether it has executed all of the input.
+  bool ExecuteLeadingReads(ParallelReader& reader, const ParallelReader::Batch& batch);
+  size_t SendAtOnce(ParallelReader& reader);
   // Refuses the command if the connection is beyond maxclients, and the reserve is not meant for it.
   bool MayRun(std::span<const std::string_view> argv) { return !is_restricted_ || MayRunInReserve(argv); }
   bool MayRunInReserve(std::span<const std::string_view> argv);

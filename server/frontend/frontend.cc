@@ -38,7 +38,7 @@ Frontend::Frontend(EventLoop& loop, Services& services)
       group_ports_(std::make_unique<GroupPorts>(loop, services, std::bind_front(&Frontend::Admit, this))),
       handshake_queue_(loop, {.ready = [this] { StartQueuedHandshakes(); },
                               .dropped = [this](HandshakeQueue::Client client) { RefuseQueued(std::move(client)); }}),
-      read_ahead_(loop, services.io_threads, services.keyspace, services.stats) {
+      read_ahead_(*this) {
   services.barrier.SetListener(this);
   spare_input_share_.CountIn(services.clients.buffer_bytes());
   read_ahead_.CountIn(services.clients.buffer_bytes());
@@ -96,7 +96,7 @@ void Frontend::FlushOnThreads() {
   for (size_t end = flushing_.size(); end > 0;) {
     const size_t count = std::min(end, kSendingsMax);
     for (size_t i = 0; i < count; ++i) flushing_[end - 1 - i]->BeginFlush(sendings_[i]);
-    services_.stats.io_threaded_writes += services_.io_threads.ForEach(count, [this, end](size_t i) {
+    services_.stats.io_threaded_writes += services_.io_threads.ForEach(count, [this, end](size_t i, size_t /*thread*/) {
       if (sendings_[i].count != 0) flushing_[end - 1 - i]->Send(sendings_[i]);
     });
     for (size_t i = 0; i < count; ++i) flushing_[end - 1 - i]->EndFlush(sendings_[i]);
@@ -128,7 +128,13 @@ void Frontend::FlushReplies() {
 void Frontend::EndOfIteration() {
   if (services_.in_group()) group_ports_->CheckRole();
   FlushReplies();
+  flushed_position_ = services_.barrier.position();
   if (services_.client_limits.on()) services_.client_limits.EvictIfOver();
+}
+
+bool Frontend::MayReplyAtOnce() const {
+  const ReplyBarrier& barrier = services_.barrier;
+  return !barrier.active() && !barrier.tracks_replies() && barrier.position() == flushed_position_;
 }
 
 void Frontend::OnBarrierMoved() {

@@ -46,6 +46,9 @@ class Frontend : private ReplyBarrier::Listener {
 
   EventLoop& loop() { return loop_; }
   Services& services() { return services_; }
+  ImportPacer& import_pacer() { return import_pacer_; }
+  // Whether the reply to a read may leave before the end of the iteration: the AOF and the replicas have every change.
+  bool MayReplyAtOnce() const;
 
  private:
   friend class Connection;
@@ -95,6 +98,7 @@ class Frontend : private ReplyBarrier::Listener {
   HandshakeQueue handshake_queue_;
   size_t handshakes_ = 0, reserve_handshakes_ = 0;
   uint64_t cron_runs_ = 0;
+  uint64_t flushed_position_ = 0;  // of the stream, at the end of the last iteration
   ImportPacer import_pacer_;
   std::vector<std::shared_ptr<Connection>> to_flush_, flushing_;
   std::vector<std::weak_ptr<Connection>> held_;  // their output waits at the barrier

@@ -12,6 +12,7 @@
 #include "server/cluster/migration/slot_exports.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/cluster/routing/redirection.h"
+#include "server/cluster/routing/router.h"
 #include "server/cluster/shards/shards.h"
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
@@ -164,6 +165,22 @@ bool MayWriteOtherDatabase(const Session& session, const RequestFlags& flags) {
   if (services_.bus != nullptr && services_.bus->holds_requests_for_save()) return false;
   if (services_.value_waits != nullptr && services_.value_waits->NeedsDisk(session.db, row, argv)) return false;
   return services_.permissions.Allows(session, row, argv) && !Redirection(session, row, argv);
+}
+
+// It judges a read without keys. A new reason for Judge to hold reads back belongs here too.
+bool Gates::AreOpenToReads(int64_t now_us) {
+  static constexpr CommandRow kAnyRead = {.flags = kReadOnly};
+  if (services_.bus != nullptr) services_.bus->CheckLeaseIfDue();
+  if (services_.unit.under_way() || Refusal(any_client_, kAnyRead, {})) return false;
+  if (services_.bus != nullptr && services_.bus->holds_requests_for_save()) return false;
+  return !AreKeysBusy() && !IsPaused(any_client_, kAnyRead, {}, now_us / 1000) &&
+         !(services_.buffers.is_on() && services_.buffers.MayDelay());
+}
+
+bool Gates::ServesRead(const Session& session, uint16_t slot) const {
+  if (services_.cluster != nullptr) return services_.cluster->router().ServesAnyRead(slot, session.readonly);
+  return !NeedsPrimary(session, kReadOnly) ||
+         !(services_.replication.is_replica() || services_.replication.failover().giving_way());
 }
 
 Error Gates::Refusal(Session& session, const CommandRow& row, std::span<const std::string_view> argv) {

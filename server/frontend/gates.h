@@ -24,6 +24,8 @@ class Gates final : public Gatekeeper {
 
   Verdict Judge(Session& session, const CommandRow& row, Argv argv, int64_t now_us, Error& refusal) override;
   bool PassesAgain(Session& session, const CommandRow& row, Argv argv) override;
+  bool AreOpenToReads(int64_t now_us) override;
+  bool ServesRead(const Session& session, uint16_t slot) const override;
   Error Refusal(Session& session, const CommandRow& row, Argv argv) override;
   Error WriteRefusal(const Write& write) const override;
   bool IsStale() const override;
@@ -66,6 +68,7 @@ class Gates final : public Gatekeeper {
   Services& services_;
   const copy::TargetState copy_;
   FootprintBuilder footprints_{services_};
+  Session any_client_{0};  // for AreOpenToReads
   bool was_full_ = false;  // at the last eviction
 };
 

@@ -39,7 +39,7 @@ class EvictionPool {
   static constexpr size_t kBatchMax = 32;
 
   struct Candidate {
-    uint64_t score;          // the higher, the sooner it goes
+    uint64_t score;         // the higher, the sooner it goes
     store::EntryRef entry;  // only during Refill, which then sets the hash and the slot
     int db;
     uint16_t slot = 0;

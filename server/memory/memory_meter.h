@@ -33,6 +33,8 @@ class MemoryMeter {
       return static_cast<size_t>(estimate < 0 ? 0 : estimate);
     return Measure();
   }
+  // Another thread has allocated these bytes, and this one will free them. The amount may have wrapped around.
+  void AddFromOtherThread(size_t bytes) { known_ -= exact_ ? bytes : 0; }
   // Whether memory that another thread frees is still in the estimate, until it is measured.
   bool misses_other_threads() const { return exact_; }
   // What the server used before it held any data.

@@ -7,6 +7,7 @@
 #include "server/metrics/metrics_rows.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "server/clients/pubsub.h"
 #include "server/execution/eviction.h"
@@ -390,6 +391,24 @@ constexpr MetricRow kStats[] = {
      kCounter,
      Count<&Stats::io_threaded_writes>,
      {"io_threaded_writes_processed", "Writes done by I/O threads."}},
+    {"io_threaded_commands_processed",
+     kCounter,
+     Count<&Stats::io_threaded_commands>,
+     {"io_threaded_commands_processed", "Commands that were executed in parallel by the I/O threads."}},
+    {"io_threaded_commands_percent",
+     kGauge,
+     [](Source s) {
+       const auto& others = Counters(s).main_thread_commands;
+       const uint64_t parallel = Counters(s).io_threaded_commands;
+       return Real(100 * Ratio(parallel, std::accumulate(others.begin(), others.end(), parallel)));
+     },
+     {"io_threaded_commands_percent", "Their share of the clients' commands, while there were I/O threads."}},
+    {"io_threads_main_thread_reason", kText,
+     [](Source s) {
+       const auto& counts = Counters(s).main_thread_commands;
+       const auto* most = std::ranges::max_element(counts);
+       return Text(*most == 0 ? "none" : kMainThreadReasons[static_cast<size_t>(most - counts.begin())]);
+     }},
     {"reply_buffer_shrinks",
      kCounter,
      Zero,

@@ -3,6 +3,7 @@
 #include "server/metrics/metrics_rows.h"
 #include "server/records/slowlog.h"
 #include "server/records/stats.h"
+#include "server/threads/io_threads.h"
 
 namespace tessera::metrics {
 namespace {
@@ -60,7 +61,7 @@ constexpr MetricRow kExported[] = {
      {"config_maxclients", "Maximum number of clients."}},
     {"config_io_threads",
      kGauge,
-     [](Source) { return Int(1); },
+     [](Source s) { return Uint(s.services.io_threads.count()); },
      {"config_io_threads", "Threads that read and write for clients."}},
     {"slowlog_length",
      kGauge,

@@ -32,6 +32,7 @@
 #include "server/process/lifecycle.h"
 #include "server/process/systemd.h"
 #include "server/scripting/scripts.h"
+#include "server/threads/io_threads.h"
 
 namespace tessera::metrics {
 namespace {
@@ -135,6 +136,7 @@ constexpr MetricRow kServer[] = {
     {"availability_zone", kText, [](Source s) { return Text(Config(s).availability_zone); }},
     {"not_ready_because", kText, [](Source s) -> Value { return NotReadyReason(s.services); }},
     {"config_warnings", kText, ConfigWarnings},
+    {"io_threads", kGauge, [](Source s) { return Uint(s.services.io_threads.count()); }},
     {"io_threads_active",
      kGauge,
      [](Source s) {

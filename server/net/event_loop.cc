@@ -251,6 +251,8 @@ void EventLoop::HearNext() {
   if (const epoll_event& event = ready_[next_++]; IsOfLivingClient(event)) Hear(event);
 }
 
+void EventLoop::MarkHandled(size_t place) { ready_[next_ + place].events = 0; }
+
 void EventLoop::HearInGroups() {
   several_.clear();
   for (const epoll_event& event : ready_) {
@@ -259,7 +261,7 @@ void EventLoop::HearInGroups() {
     several_.push_back(sends ? watcher : nullptr);
   }
   while (next_ < ready_.size() && !stopped_) {
-    if (next_ >= told_ && next_ + 1 < ready_.size() && before_hearing_)
+    if (next_ >= told_ && next_ + others_ahead_min_ < ready_.size() && before_hearing_)
       told_ = next_ + before_hearing_(Several(several_).subspan(next_));
     HearNext();
   }

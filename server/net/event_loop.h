@@ -127,6 +127,10 @@ class EventLoop : public Reactor {
   // sockets of the first few ahead and returns how many these are. It is told of the others when those were heard.
   using Several = std::span<SocketWatcher* const>;
   void BeforeHearing(std::function<size_t(Several)> told) { before_hearing_ = std::move(told); }
+  // For that function: the socket at this place of its list needs no OnReady.
+  void MarkHandled(size_t place);
+  // For tests of the I/O threads: that function is called for a single socket too.
+  void set_reads_one_ahead(bool on) { others_ahead_min_ = on ? 0 : 1; }
 
   // `next` says the monotonic instant in microseconds by which the loop must not sleep any longer, 0 = none.
   void SleepNoLongerThan(std::function<int64_t()> next) { next_wake_us_ = std::move(next); }
@@ -176,6 +180,7 @@ class EventLoop : public Reactor {
   std::vector<SocketWatcher*> several_;  // place by place as in ready_
   size_t next_ = 0, told_ = 0;  // places there: who is heard next, and the end of those that may have been read ahead
   std::function<size_t(Several)> before_hearing_;
+  size_t others_ahead_min_ = 1;
   int wake_ = -1;  // an eventfd, for Post
   int beat_ = -1;  // a timerfd, for Every
   uint64_t beats_ = 0;

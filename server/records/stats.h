@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "server/records/latency_histogram.h"
+#include "server/records/main_thread_reason.h"
 
 namespace tessera {
 
@@ -65,7 +66,8 @@ struct Stats {
   uint64_t acl_access_denied_tls_cert = 0;
   uint64_t client_query_buffer_limit_disconnections = 0, client_output_buffer_limit_disconnections = 0;
   uint64_t total_reads_processed = 0, total_writes_processed = 0;
-  uint64_t io_threaded_reads = 0, io_threaded_writes = 0;
+  uint64_t io_threaded_reads = 0, io_threaded_writes = 0, io_threaded_commands = 0;
+  std::array<uint64_t, kMainThreadReasons.size()> main_thread_commands{};  // while there are I/O threads
   int64_t io_threads_used_us = 0;  // when there was last enough to do for them
   uint64_t eventloop_cycles = 0, eventloop_duration_us = 0, eventloop_commands_us = 0;
   uint64_t proxy_forwarded = 0, proxy_retried = 0, proxy_timed_out = 0, proxy_unknown_outcomes = 0;  // requests

@@ -1,5 +1,5 @@
 // Prefetches the memory that the next requests of a pipeline will access. Keys and elements are guessed from argument
-// positions. A wrong guess costs a little time and has no other effect. Loop thread.
+// positions. A wrong guess costs a little time and has no other effect. Loop thread and I/O threads.
 #pragma once
 
 #include <cstddef>

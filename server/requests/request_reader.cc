@@ -35,6 +35,17 @@ size_t ParsedRequests::allocated() const {
   return bytes;
 }
 
+void ParsedRequests::DropFirst(size_t executed) {
+  if (executed == 0) return;
+  begin = ends[executed - 1];
+  count -= executed;
+  for (size_t i = 0; i < count; ++i) {
+    argv[i].swap(argv[i + executed]);
+    keys[i] = keys[i + executed];
+    ends[i] = ends[i + executed];
+  }
+}
+
 size_t RequestReader::BytesExpected() const {
   return awaits_argument() ? parser_.needed_hint() + kAfterArgumentBytes : 0;
 }

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "protocol/resp_parser.h"
+#include "server/records/main_thread_reason.h"
 #include "server/requests/input_buffer.h"
 #include "server/store/keyspace.h"
 
@@ -30,6 +31,7 @@ struct ParsedRequests {
   // Frees the memory that requests with many arguments have left behind.
   void ReleaseSpare();
   size_t allocated() const;  // for the arguments of the parsed requests
+  void DropFirst(size_t executed);
 
   // The first `count` elements are valid. The others keep their memory for reuse.
   std::vector<std::vector<std::string_view>> argv = std::vector<std::vector<std::string_view>>(kRequestsAhead);
@@ -50,6 +52,7 @@ struct ReadBuffers {
   int error = 0;           // errno, if `received` is negative
   std::string_view bytes;  // all unexecuted input of the client
   bool parsed = false;     // `requests` already holds the first requests of `bytes`
+  MainThreadReason reason = MainThreadReason::kLightLoad;
   ParsedRequests requests;
 };
 

@@ -50,6 +50,7 @@ enum CommandFlag : uint64_t {
   kSystemCommand = 1ull << 47,       // COMMAND DOCS calls it internal (syscmd)
   kKeepsCaching = 1ull << 49,        // CLIENT: what CLIENT CACHING said is still to come
   kOnlyAnswers = 1ull << 50,         // reads no data and changes nothing, not even its client (execution/read_run.h)
+  kPlainRead = 1ull << 51,           // may run on an I/O thread (execution/parallel_reader.h)
   kShowsAnyKey = 1ull << 55,         // may show keys that it does not name (execution/commit_tracker.h)
   kForNodes = 1ull << 56,            // only for the users of nodes and tools (acl/selector.h)
   kWhileCatchingUp = 1ull << 57,     // allowed, with its subcommands, while the shared settings may be outdated

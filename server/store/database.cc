@@ -77,6 +77,7 @@ bool Database::IsExpired(EntryRef entry) const {
 // ---- the door
 
 void Database::BeforeChange(const KeyRef& key) {
+  STORE_CHECK(!keyspace_.is_shared_);
   if (keyspace_.undo_log_ != nullptr) [[unlikely]]
     keyspace_.undo_log_->Save(*this, key);
   if (keyspace_.options_.slot_memory) [[unlikely]] {
@@ -150,6 +151,16 @@ EntryRef Database::PeekByHash(uint16_t slot, uint64_t hash) const {
   if (keyspace_.compressed_values_ != nullptr) [[unlikely]]
     ReportUse(key, entry);
   return entry;
+}
+
+bool Database::UseWouldChangeAnything(EntryRef entry) const {
+  if (keyspace_.counts_uses() || keyspace_.compressed_values_ != nullptr) return true;
+  return keyspace_.access_policy_ == AccessPolicy::kLru && entry.access_bits() != keyspace_.LruClock();
+}
+
+void Database::CountUse(EntryRef entry) {
+  TouchEntry(entry);
+  if (keyspace_.compressed_values_ != nullptr) ReportUse(entry.key(), entry);
 }
 
 [[gnu::noinline]] void Database::ReportUse(const KeyRef& key, EntryRef entry) const {

@@ -126,6 +126,7 @@ void Hash::ShiftExpiries(int64_t ms) {
     return old_ms == kNoExpiry ? kNoExpiry : std::max<int64_t>(old_ms + ms, 0);
   });
   first_ms_ = kUnknownMs;
+  (void)FirstElementExpiryMs();  // fills the cache, which parallel readers must not do
 }
 
 std::vector<std::string> Hash::EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted) {

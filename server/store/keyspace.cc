@@ -50,6 +50,7 @@ KeyRef Keyspace::Prepare(std::string_view key) const {
 
 // SplitMix64. It is separate from the store's own generator, which the LFU counters advance at any lookup.
 uint64_t Keyspace::RandomBelow(uint64_t limit) {
+  STORE_CHECK(!is_shared_);
   uint64_t bits = choice_state_ += 0x9e3779b97f4a7c15ULL;
   bits = (bits ^ bits >> 30) * 0xbf58476d1ce4e5b9ULL;
   bits = (bits ^ bits >> 27) * 0x94d049bb133111ebULL;
@@ -106,6 +107,7 @@ void Keyspace::SetReclaimer(Reclaimer* reclaimer) { internals_->context.reclaime
 void Keyspace::Discard(std::unique_ptr<Object> object) { FreeObject(internals_->context, std::move(object)); }
 
 const HeapString* Keyspace::Hold(EntryRef entry) {
+  STORE_CHECK(!is_shared_);
   if (entry.encoding() != Encoding::kHeap || entry.is_compressed()) return nullptr;
   auto* string = static_cast<HeapString*>(EntryValue::Of(entry.block()).pointer);
   if (!HoldHeapString(string)) return nullptr;

@@ -190,6 +190,9 @@ class Database {
   EntryRef Peek(const KeyRef& key) const;
   // The same. Null also if several keys have that hash.
   EntryRef PeekByHash(uint16_t slot, uint64_t hash) const;
+  // Counts a use of an entry from Peek, as Lookup does. Often that would change nothing.
+  bool UseWouldChangeAnything(EntryRef entry) const;
+  void CountUse(EntryRef entry);
   // Hints that keys will be used next, so that the processor waits for all of them at once. Keys that are not prepared
   // are passed over. The others remember where they led, which spares their next look-up the table.
   void Prefetch(std::span<KeyRef> keys) const;
@@ -431,6 +434,8 @@ class Keyspace {
    private:
     Keyspace& keyspace_;
   };
+  // While it is set, several threads may call the const functions, and a change of a key ends the process.
+  void set_is_shared(bool is_shared) { is_shared_ = is_shared; }
   // Below `limit`, which is above 0: good enough to choose keys and members.
   uint64_t RandomBelow(uint64_t limit);
   void SeedRandom(uint64_t seed);
@@ -605,7 +610,7 @@ class Keyspace {
   std::optional<ExpiryMode> expiry_mode_;
   std::function<ExpiryMode()> expiry_mode_source_;
   std::function<bool(uint16_t slot)> is_locked_;
-  bool active_expiry_ = true, awaits_expiring_values_ = false;
+  bool active_expiry_ = true, awaits_expiring_values_ = false, is_shared_ = false;
   AccessPolicy access_policy_ = AccessPolicy::kLru;
   int lfu_log_factor_ = 10;
   int lfu_decay_minutes_ = 1;

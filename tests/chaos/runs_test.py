@@ -97,9 +97,10 @@ def test_many_events_with_all_voters(options):
 @pytest.mark.long_only
 @pytest.mark.long_form(15)
 @pytest.mark.parametrize("name", ["cluster", "standalone"])
-def test_run_under_thread_sanitizer(options, name):
+@pytest.mark.parametrize("offloads", [0, 1])
+def test_run_under_thread_sanitizer(options, name, offloads):
     options.server = build_server("tsan")
-    check(run(options, RUNS[name]))
+    check(run(options, f"{RUNS[name]} --set io_threads=8 offloads={offloads}"))
 
 
 @pytest.mark.long_only

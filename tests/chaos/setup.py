@@ -39,6 +39,7 @@ class Setup:
     io_threads: int
     compacts: bool  # the nodes move every block in memory all the time, and compress every value
     tiers: bool  # the nodes move every value to the disk after every command
+    offloads: bool = False  # every command that can be long counts as long
     search_workers: int = 2
     declared: bool = False  # a cluster with a declared shape
     shards: int = 1  # at the start
@@ -69,6 +70,7 @@ class Setup:
             io_threads=chance.choice((1, 1, 2)),
             compacts=seed % 2 == 0,
             tiers=seed % 3 == 0,
+            offloads=seed % 5 == 2,
             search_workers=random.Random(f"{seed}:workers").choice((0, 1, 2, 3)),
         )
         setup.options = {
@@ -136,7 +138,8 @@ class Setup:
             f"{shape}, peer {self.peer}, shards {self.shards}, replicas {self.replicas}, spares {self.spares}, zones {self.zones}, "
             f"min-sync-replicas {self.min_sync_replicas}, Mbit/s {self.megabits}, databases {self.databases}, "
             f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, search-workers {self.search_workers}, "
-            f"{'constant' if self.compacts else 'normal'} compaction, values {'on disk' if self.tiers else 'in memory'}, {options}"
+            f"{'constant' if self.compacts else 'normal'} compaction, values {'on disk' if self.tiers else 'in memory'}, "
+            f"{'all' if self.offloads else 'long'} commands offloaded, {options}"
         )
 
     def data_options(self):
@@ -168,6 +171,8 @@ class Setup:
             options |= {"io-threads": self.io_threads, "io-threads-always-active": "yes"}
         if self.compacts and not is_peer:
             options |= {"compaction-stress": "yes", "value-compression": "yes", "value-compression-stress": "yes"}
+        if self.offloads and not is_peer:
+            options["long-command-threshold"] = 0
         if self.tiers and not is_peer:
             options |= {"tiering-dir": "values", "tiering-stress": "yes"}
         if self.security == "password":

@@ -116,3 +116,15 @@ def exchange(sockets, data, end, timeout_s=30):
             if not state[f][1] and state[f][2].endswith(end):
                 open_ends.discard(f)
     return [bytes(state[s.fileno()][2]) for s in sockets]
+
+
+def exchange_singly(sockets, requests):
+    """Sends each request to all sockets, and waits briefly for their replies. Returns what has arrived so far."""
+    received = [bytearray() for _ in sockets]
+    for request in requests:
+        for socket in sockets:
+            socket.sendall(request)
+        for socket, replies in zip(sockets, received):
+            if select.select([socket], [], [], 1)[0]:
+                replies += socket.recv(1 << 20)
+    return [bytes(replies) for replies in received]

@@ -7,13 +7,14 @@ fewer and fewer commands until no command can be left out, and printed as a scri
 commands.
 """
 
+import os
 import time
 
 from compat import newer_redis, normalise
 from compat.events import Listeners
 from compat.generator import DEFAULT_SETTINGS, FAMILIES, Unit, learn_families
 from compat.normalise import show
-from compat.pair import NoAnswer, exchange
+from compat.pair import NoAnswer, exchange, exchange_singly
 from compat.rows import read_rows, without_news
 from compat.shrinking import shortest
 from support.dataset import read_database
@@ -76,8 +77,7 @@ class Tester:
             # EXEC may be outstanding; DISCARD ends it, and either reply is compared like any other.
             tail = [[b"DISCARD"], [b"SELECT", b"0"]]
             requests = [command for unit in units for command in unit.commands] + tail
-            data = b"".join(map(encode, requests)) + encode([b"ECHO", END])
-            blocks = exchange([client.socket for client in clients], data, b"$%d\r\n%s\r\n" % (len(END), END))
+            blocks = self.send(clients, requests)
             if blocks[0] != blocks[1]:
                 found = self.compare_replies(units + [Unit(tail)], blocks)
                 if found:
@@ -95,6 +95,15 @@ class Tester:
         finally:
             for client in clients:
                 client.close()
+
+    @staticmethod
+    def send(clients, requests):
+        """Returns each server's replies. The I/O threads execute only the first reads of a pipeline, so they get single requests."""
+        sockets, begun = [client.socket for client in clients], [b""] * len(clients)
+        if os.environ.get("TESSERA_TEST_IO_THREADS"):
+            begun, requests = exchange_singly(sockets, map(encode, requests)), []
+        data = b"".join(map(encode, requests)) + encode([b"ECHO", END])
+        return [first + rest for first, rest in zip(begun, exchange(sockets, data, b"$%d\r\n%s\r\n" % (len(END), END)))]
 
     @staticmethod
     def waiting(requests, blocks):

@@ -46,6 +46,13 @@ def test_with_every_command_offloaded(options, monkeypatch, form):
     compare(options, options.rounds // 40, cluster=form == "OFFLOAD")
 
 
+@pytest.mark.long_form(10, rounds=12_000)
+@pytest.mark.parametrize("cluster", [False, True])
+def test_with_reads_on_io_threads(options, monkeypatch, cluster):
+    monkeypatch.setenv("TESSERA_TEST_IO_THREADS", "8")
+    compare(options, options.rounds // 60, cluster)
+
+
 @pytest.mark.extended
 @pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
 def test_two_servers(options):

@@ -87,6 +87,13 @@ Route Router::RouteOf(const Footprint& footprint, const Sender& sender) const {
   return keys ? Judge(footprint, *keys, sender) : Route();
 }
 
+bool Router::ServesAnyRead(cluster::Slot slot, bool after_readonly) const {
+  if (settled_[slot]) return true;
+  if (!after_readonly || !core_->ok() || !core_->me().is(cluster::kReplica)) return false;
+  const cluster::NodeView* owner = core_->OwnerOf(slot);
+  return owner != nullptr && owner->id == core_->me().primary && core_->MigratingTo(slot) == nullptr;
+}
+
 void Router::AddKey(const Footprint::Key& key, SlotKeys& keys) const {
   if (keys.first == nullptr) keys.first = &key;
   if (!keys.is_moving) return;

@@ -33,6 +33,8 @@ class Router {
     bool has_left_database = false;         // a script has selected another database than its caller's
   };
   Route RouteOf(const Footprint& footprint, const Sender& sender) const;
+  // Whether a read in this slot is served here, whichever keys exist. The I/O threads call it.
+  bool ServesAnyRead(cluster::Slot slot, bool after_readonly) const;
   // For a blocked client, whose key may have moved.
   Route RouteOfWaiting(const Session& session, const CommandRow& row, std::string_view key) const;
 

@@ -8,6 +8,7 @@
 #include "server/commands/strings/value_condition.h"
 #include "server/commands/table.h"
 #include "server/execution/execution_unit.h"
+#include "server/execution/parallel_reader.h"
 #include "server/execution/value_waits.h"
 #include "server/store/compressed_values.h"
 
@@ -24,7 +25,11 @@ void ReplyValue(CommandContext& ctx, EntryRef entry) {
   IntScratch scratch;
   const std::string_view value = entry.AsString(scratch);
   const store::HeapString* held = nullptr;
-  if (value.size() >= protocol::OutputBuffer::kKeptBytesMin) held = ctx.keyspace.Hold(entry);
+  if (value.size() >= protocol::OutputBuffer::kKeptBytesMin) {
+    // Only the main thread can hold the string, and that is faster than a copy.
+    if (ctx.parallel != nullptr) return ctx.parallel->LeaveToMainThread(MainThreadReason::kLargeValues);
+    held = ctx.keyspace.Hold(entry);
+  }
   if (held == nullptr) return ctx.reply.Bulk(value);
   const auto release = [](void* keyspace, const void* string) {
     static_cast<store::Keyspace*>(keyspace)->Release(static_cast<const store::HeapString*>(string));
@@ -203,7 +208,8 @@ bool ForEachKey(CommandContext& ctx, size_t step, Visit visit) {
       keys[count++] = ctx.keyspace.Prepare(ctx.argv[i]);
     ctx.db().Prefetch({keys, count});
     for (size_t i = 0; i < count; ++i, at += step) {
-      const store::Keyspace::PreparedKey prepared(ctx.keyspace, keys[i]);
+      std::optional<store::Keyspace::PreparedKey> prepared;
+      if (ctx.parallel == nullptr) prepared.emplace(ctx.keyspace, keys[i]);
       if (!visit(at)) return false;
     }
   }
@@ -218,7 +224,7 @@ void MGet(CommandContext& ctx) {
     return entry;
   };
   ForEachKey(ctx, 1, [&](size_t at) {
-    if (ctx.keyspace.compressed_values() == nullptr) [[likely]] {
+    if (ctx.keyspace.compressed_values() == nullptr || ctx.parallel != nullptr) [[likely]] {
       reply(at);
       return true;
     }
@@ -334,7 +340,7 @@ constexpr CommandRow kStringsTable[] = {
      .history = kSetHistory},
     {.name = "get",
      .arity = 2,
-     .flags = kReadOnly | kFast,
+     .flags = kReadOnly | kPlainRead | kFast,
      .acl = kAclString,
      .handler = Get,
      .keys = kReadsKey,
@@ -419,7 +425,7 @@ constexpr CommandRow kStringsTable[] = {
      .args = kGetexArgs},
     {.name = "mget",
      .arity = -2,
-     .flags = kReadOnly | kFast,
+     .flags = kReadOnly | kPlainRead | kFast,
      .acl = kAclString,
      .handler = MGet,
      .keys = kReadsKeys,

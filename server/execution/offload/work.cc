@@ -4,13 +4,14 @@
 
 #include "server/execution/offload/cloned_run.h"
 #include "server/execution/offload/offloads.h"
+#include "server/execution/parallel_reader.h"
 #include "server/execution/slice_scheduler.h"
 
 namespace tessera {
 
 [[gnu::noinline]] bool IsWorthOffloading(const CommandContext& ctx, uint64_t work) {
   if (ClonedRun::IsContextOfWorker(ctx)) return false;
-  if (Offloads::MayPostpone(ctx)) return true;
+  if (ctx.parallel != nullptr || Offloads::MayPostpone(ctx)) return true;
   // All clients wait in any case. Only the cluster bus gains, and it tolerates longer pauses.
   constexpr uint64_t kBusTolerance = 32;
   return !ctx.services.is_standalone() &&
@@ -18,11 +19,12 @@ namespace tessera {
 }
 
 [[gnu::noinline]] void Offload(CommandContext& ctx, uint64_t work) {
+  if (ctx.parallel != nullptr) return ctx.parallel->LeaveToMainThread(MainThreadReason::kLargeValues);
   ctx.services.offloads.Run(ctx, work, [&ctx](Argv argv) { return std::make_unique<ClonedRun>(ctx, argv); });
 }
 
 [[gnu::noinline]] void ServeBusIfDue(const CommandContext& ctx) {
-  if (!ClonedRun::IsContextOfWorker(ctx)) ctx.services.scheduler.KeepAlive();
+  if (ctx.parallel == nullptr && !ClonedRun::IsContextOfWorker(ctx)) ctx.services.scheduler.KeepAlive();
 }
 
 }  // namespace tessera
