@@ -62,7 +62,11 @@ bool EvictionPool::Refill() {
     // More samples than keys would draw the same ones again.
     const size_t count = std::min({wanted, CountEvictable(db) * 2, kSamplesMax});
     db.Sample({count, only_volatile(), /*by_bucket=*/wanted >= 4 * batch_}, samples_);
-    for (const store::EntryRef entry : samples_) Offer({is_random() ? random_() : Score(entry), entry, i});
+    // In their own order, equal scores would empty whole buckets.
+    constexpr size_t kStride = 5;
+    for (size_t first = 0; first < kStride; ++first)
+      for (size_t at = first; at < samples_.size(); at += kStride)
+        Offer({is_random() ? random_() : Score(samples_[at]), samples_[at], i});
   }
   for (Candidate& candidate : pool_) {
     if (!candidate.entry) continue;

@@ -1,7 +1,6 @@
 #include "server/store/table.h"
 
 #include <algorithm>
-#include <bit>
 
 #include "server/store/check.h"
 #include "server/store/entry_block.h"
@@ -327,18 +326,18 @@ size_t Table::SampleBucket(StoreContext& context, uint32_t& position, std::span<
     const auto index = resize_ != nullptr ? array.HomeOf(at) : static_cast<uint32_t>(uint64_t{at} * array.total() >> 32);
     return !array.empty() && array.Exists(index) ? &array[index] : nullptr;
   };
-  const Bucket* bucket = bucket_at(position += kGoldenStride);
-  PrefetchLine(bucket_at(position + kStridesAhead * kGoldenStride));
-  if (bucket == nullptr) return 0;
-  uint32_t places = bucket->Used();
-  if (const auto used = static_cast<uint32_t>(std::popcount(places)); used > entries.size()) {
-    places |= places << Bucket::kPlaces;  // begin at a random entry, and wrap around
-    for (uint32_t skipped = context.RandomBelow(used); skipped > 0; --skipped) places &= places - 1;
-  }
+  // It draws places, and not entries. A full bucket then loses more keys, which keeps the table even.
+  const uint32_t window = (1U << entries.size()) - 1;
   size_t count = 0;
-  for (; places != 0 && count < entries.size(); places &= places - 1) {
-    entries[count] = EntryAt(context, *bucket, static_cast<uint32_t>(std::countr_zero(places)) % Bucket::kPlaces);
-    PrefetchLine(entries[count++].block());
+  for (int tries = 0; count == 0 && tries < kRandomTries; ++tries) {
+    const Bucket* bucket = bucket_at(position += kGoldenStride);
+    PrefetchLine(bucket_at(position + kStridesAhead * kGoldenStride));
+    if (bucket == nullptr) continue;
+    const uint32_t places = window << context.RandomBelow(Bucket::kPlaces);
+    ForEachBit((places | places >> Bucket::kPlaces) & bucket->Used(), [&](uint32_t place) {
+      entries[count] = EntryAt(context, *bucket, place);
+      PrefetchLine(entries[count++].block());
+    });
   }
   return count;
 }
