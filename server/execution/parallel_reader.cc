@@ -178,7 +178,11 @@ void ParallelReader::Publish(Services& services, const Batch& batch, bool is_of_
   replies_.clear();
   uses_.clear();
   constexpr size_t kKeptUsesMax = 8192;
-  if (uses_.capacity() > kKeptUsesMax) uses_.shrink_to_fit();
+  if (notable_calls_.empty() && uses_.capacity() <= kKeptUsesMax) return;
+  const size_t used_before = services.memory.Estimate();
+  notable_calls_ = std::vector<Call>();
+  uses_.shrink_to_fit();
+  if (!is_of_main_thread) services.memory.AddFromOtherThread(used_before - services.memory.Estimate());
 }
 
 void ParallelReader::PublishCalls(Services& services, const Batch& batch) {
@@ -187,7 +191,7 @@ void ParallelReader::PublishCalls(Services& services, const Batch& batch) {
                           services.keyspace, batch.now, services};
   };
   services.stats.io_threaded_commands += notable_calls_.size() + other_call_count_;
-  for (const Call& call : std::exchange(notable_calls_, {}))
+  for (const Call& call : notable_calls_)
     RecordCommand(context_of(call), *call.session, {call.duration_us, call.reply_bytes});
   if (other_call_count_ == 0) return;
   for (const auto& [row, duration_us, count] : other_calls_) {

@@ -132,7 +132,8 @@ void Frontend::EndOfIteration() {
   if (services_.client_limits.on()) services_.client_limits.EvictIfOver();
 }
 
-bool Frontend::MayReplyAtOnce() const {
+bool Frontend::PrepareEarlyReplies() {
+  if (services_.in_group()) group_ports_->CheckRole();
   const ReplyBarrier& barrier = services_.barrier;
   return !barrier.active() && !barrier.tracks_replies() && barrier.position() == flushed_position_;
 }

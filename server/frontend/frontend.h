@@ -48,7 +48,8 @@ class Frontend : private ReplyBarrier::Listener {
   Services& services() { return services_; }
   ImportPacer& import_pacer() { return import_pacer_; }
   // Whether the reply to a read may leave before the end of the iteration: the AOF and the replicas have every change.
-  bool MayReplyAtOnce() const;
+  // It first closes the clients that depend on a role which this node has lost.
+  bool PrepareEarlyReplies();
 
  private:
   friend class Connection;

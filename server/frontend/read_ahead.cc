@@ -66,9 +66,9 @@ size_t ReadAhead::ReadOnThreads(EventLoop::Several ready) {
   if (std::ranges::count(ready, nullptr) == std::ssize(ready)) return ready.size();
   Services& services = frontend_.services();
   threads_.resize(io_threads_.count());
-  // This comes first, because it may close connections.
+  // These come first, because they may close connections.
   batch_ = ParallelReader::Open(services, frontend_.loop().now(), threads_.size());
-  may_reply_ = frontend_.MayReplyAtOnce();
+  may_reply_ = batch_ && frontend_.PrepareEarlyReplies();
   buffer_.resize(std::max(buffer_.size(), ready.size() * kBytesOnThread));
   places_.clear();
   for (size_t i = 0; i < ready.size(); ++i)
