@@ -90,6 +90,7 @@ def test_replies_and_statistics_are_those_of_one_thread(options, protocol):
         ("expired_keys", "DEBUG SET-ACTIVE-EXPIRE 0; SET old 1 PX 1; DEBUG SLEEP 0.01", "MGET text old"),
         ("expired_keys", "DEBUG SET-ACTIVE-EXPIRE 0; HPEXPIRE hash 1 FIELDS 1 f; DEBUG SLEEP 0.01", "HGETALL hash"),
         ("large_values", "SETRANGE large 99999 x", "GET large"),
+        ("cold_values", "CONFIG SET value-compression yes value-compression-stress yes; SETRANGE cold 999 x", "GET cold"),
         ("miss_events", "CONFIG SET notify-keyspace-events Em", "GET none"),
     ],
 )
@@ -156,7 +157,7 @@ def test_tls_and_users(options):
 
 
 def test_cluster(options):
-    cluster = Cluster([options.server], node_timeout_ms=15_000, **THREADS).start()
+    cluster = Cluster(options.server, node_timeout_ms=15_000, **THREADS).start()
     cluster.create()
     primary = cluster.primary_of(cluster.servers[0].call("CLUSTER", "KEYSLOT", "a"))
     client = primary.client()
@@ -189,11 +190,9 @@ def test_a_group_hides_uncommitted_writes(options):
 
 
 @pytest.mark.sanitized
-@pytest.mark.parametrize("form", [None, "COMPRESSION"])
-def test_many_clients_read_the_same_keys_beside_writers(options, monkeypatch, form):
-    if form:
-        monkeypatch.setenv(f"TESSERA_TEST_{form}", "yes")
-    server, control = start(options, list_compress_depth=1, list_max_listpack_size=8)
+@pytest.mark.parametrize("compression", ["no", "yes"])
+def test_many_clients_read_the_same_keys_beside_writers(options, compression):
+    server, control = start(options, list_compress_depth=1, list_max_listpack_size=8, value_compression=compression)
     control.ok("ACL", "SETUSER", "default", "-flushall")
     control.ok("RPUSH", "list", *["x" * 100] * 100)
     reads = commands_in(READS)
