@@ -34,7 +34,7 @@ using tessera::store::KeyspaceOptions;
 
 constexpr int64_t kNowMs = 1700000000000;
 
-uint16_t SlotNumber(std::string_view key) { return static_cast<uint16_t>(tessera::cluster::SlotOf(key)); }
+uint16_t SlotNumber(std::string_view key) { return static_cast<uint16_t>(tessera::cluster::OrdinarySlotOf(key)); }
 
 size_t ResidentBytes() {
   FILE* file = fopen("/proc/self/statm", "r");

@@ -201,6 +201,8 @@ class Core {
   int FailureReports(Millis now, std::string_view id, Error* error) const;
   Epoch current_epoch() const;
   const Voters& voters() const;
+  // From nodes.conf or the options. They change only from none to those of a cluster that this node joins without keys.
+  const HashPrefixes& hash_prefixes() const;
   std::string_view MemberName(const NodeId& id) const;  // in a group; empty if the node is no member
   const std::string& GroupWaitsFor() const;             // why this member has no role yet; empty if it has one
   Millis UnixTime(Millis instant) const;                // of an instant in a NodeView; 0 stays 0

@@ -56,7 +56,7 @@ store::KeyspaceOptions KeyspaceOptionsOf(const config::Config& config) {
           .cluster = config.cluster_enabled,
           .slot_memory = config.cluster_enabled && (config.cluster_slot_stats_enabled & config::kSlotMemory) != 0,
           .hash_seed = config.hash_seed.empty() ? RandomSeed() : store::HashKey(config.hash_seed, 0),
-          .slot_of = config.cluster_enabled ? cluster::SlotOf : nullptr};
+          .slot_of = config.cluster_enabled ? cluster::OrdinarySlotOf : nullptr};
 }
 
 // A node of a cluster hands over unless the option says something else.

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "cluster/base/types.h"
 
 namespace tessera::cluster {
@@ -52,6 +53,7 @@ struct Options {
   bool abstains = false;            // this node asks to be left out of the listed voters
   bool has_databases = false;       // this node can hold keys in more than one database
   bool ignores_meet = false;        // a MEET message from an unknown node counts as a PING
+  HashPrefixes hash_prefixes;       // for a node that belongs to no cluster yet; see Core::hash_prefixes
   GroupOptions group;
 
   bool in_group() const { return !group.name.empty(); }

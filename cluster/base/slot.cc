@@ -36,12 +36,9 @@ uint16_t Crc16(std::string_view bytes) {
   return crc;
 }
 
-Slot SlotOf(std::string_view key) {
-  if (size_t open = key.find('{'); open != std::string_view::npos) {
-    size_t close = key.find('}', open + 1);
-    if (close != std::string_view::npos && close > open + 1) key = key.substr(open + 1, close - open - 1);
-  }
-  return Crc16(key) & (kSlotCount - 1);
+Slot OrdinarySlotOf(std::string_view key) {
+  const std::string_view tag = HashTagOf(key);
+  return Crc16(tag.empty() ? key : tag) & (kSlotCount - 1);
 }
 
 }  // namespace tessera::cluster

@@ -1,12 +1,12 @@
 // The cluster bus protocol of Redis 7, version 1. All integers big-endian; text fields are padded with zero bytes.
 // Source: bytes captured from redis-server 7.0.15, and the public description of the bus in the cluster specification.
 //
-//   message   := header body
+//   message   := header [hash-prefixes] body
 //
 //   header, 2256 bytes:
 //      0  4     signature "RCmb"
 //      4  u32   length of the whole message
-//      8  u16   protocol version, 1
+//      8  u16   protocol version, 1; 0x7401 if hash prefixes follow, so that other servers ignore the message
 //     10  u16   sender's client port
 //     12  u16   message type
 //     14  u16   number of gossip entries (ping, pong, meet)
@@ -31,6 +31,7 @@
 //   2253  u8    bit 0 paused, bit 1 force-ack, bit 2 extensions understood
 //   2254  2     unused, zero
 //
+//   hash-prefixes            := length u16, text
 //   body of ping, pong, meet := gossip{count} extension{extensions}, see message_extensions.cc
 //   gossip, 104 bytes: id 40, ping sent u32 (s), pong received u32 (s), address 46, port u16, bus port u16, flags u16,
 //                      plain-text port u16, u16 zero (from Tessera: 1 = the node has lost its volume)
@@ -52,7 +53,7 @@ namespace tessera::cluster {
 namespace {
 
 constexpr std::string_view kSignature = "RCmb";
-constexpr uint16_t kVersion = 1;
+constexpr uint16_t kVersion = 1, kVersionWithHashPrefixes = 0x7401;
 constexpr uint16_t kTesseraMark = 0x5473;  // "Ts"
 constexpr size_t kHeaderSize = 2256;
 constexpr size_t kGossipSize = 104;
@@ -116,7 +117,7 @@ void ReadModule(FieldReader& r) {
 void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t extensions) {
   w.Raw(kSignature);
   w.U32(0);  // length, patched at the end
-  w.U16(kVersion);
+  w.U16(h.hash_prefixes.empty() ? kVersion : kVersionWithHashPrefixes);
   w.U16(h.port);
   w.U16(static_cast<uint16_t>(h.type));
   w.U16(count);
@@ -144,6 +145,10 @@ void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t exten
   w.U8((h.paused ? kPausedFlag : 0) | (h.force_ack ? kForceAckFlag : 0) | (h.extensions ? kExtensionsFlag : 0));
   w.Zeros(2);
   assert(w.size() == kHeaderSize);
+  if (h.hash_prefixes.empty()) return;
+  const std::string prefixes = h.hash_prefixes.Text();
+  w.U16(static_cast<uint16_t>(prefixes.size()));
+  w.Raw(prefixes);
 }
 
 }  // namespace
@@ -220,7 +225,8 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   uint32_t length = r.U32();
   uint16_t version = r.U16();
   if (bytes.size() < kHeaderSize || length != bytes.size()) return DecodeError{"length does not match the message"};
-  if (version != kVersion) return DecodeError{fmt::format("unsupported protocol version {}", version)};
+  if (version != kVersion && version != kVersionWithHashPrefixes)
+    return DecodeError{fmt::format("unsupported protocol version {}", version)};
 
   Message m;
   Header& h = m.header;
@@ -262,6 +268,10 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   h.force_ack = message_flags & kForceAckFlag;
   h.extensions = message_flags & kExtensionsFlag;
   r.Raw(2);
+  if (version == kVersionWithHashPrefixes) {
+    h.hash_prefixes = HashPrefixes::Parse(r.Raw(r.U16())).value_or(HashPrefixes());
+    if (h.hash_prefixes.empty()) r.Fail("malformed hash prefixes");
+  }
 
   switch (h.type) {
     case MessageType::kPing:

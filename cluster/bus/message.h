@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cluster/base/copy.h"
+#include "cluster/base/hash_prefixes.h"
 #include "cluster/base/types.h"
 #include "cluster/base/voters.h"
 #include "cluster/bus/in_sync_records.h"
@@ -56,6 +57,7 @@ struct Header {
   Copy copy;                    // only with abilities
   uint64_t voters_version = 0;  // likewise
   bool provisional = false;     // likewise; this pong renews a lease, but confirms no change (saving/held_effects.h)
+  HashPrefixes hash_prefixes;
 };
 
 // What a Tessera node can do beyond Redis's bus, told in bytes of the header that Redis leaves zero and ignores. A peer

@@ -103,6 +103,7 @@ void Core::Impl::EndTurn() {
 Core::Core(Options options, uint64_t seed, Millis now) : impl_(std::make_unique<Impl>(std::move(options), seed, now)) {
   Impl& d = *impl_;
   d.nodes.SetMe(*d.AddNode(RandomNodeId(d.rng), kMyself | kPrimary));
+  d.hash_prefixes = d.options.hash_prefixes;
   d.ApplyOptions();
   d.save_wanted = d.state_check_wanted = d.map_changed = false;
 }
@@ -115,6 +116,11 @@ std::unique_ptr<Core> Core::Load(Options options, uint64_t seed, Millis now, std
   if (!fault.empty()) {
     if (error) *error = fault;
     return nullptr;
+  }
+  // A node that belongs to no cluster, as after CLUSTER RESET, is not bound to its earlier prefixes.
+  if (impl->nodes.size() == 1 && impl->assigned.none() && impl->hash_prefixes != impl->options.hash_prefixes) {
+    impl->hash_prefixes = impl->options.hash_prefixes;
+    impl->emptied.reset();
   }
   impl->ApplyOptions();
   impl->Apply(impl->in_sync.OnLoaded());
@@ -265,6 +271,7 @@ bool Core::ComparesWithReplicas() const { return impl_->restart.has_value(); }
 const InSyncState& Core::in_sync() const { return impl_->in_sync.state(); }
 const NodeView* Core::NodeWithoutInSync() const { return impl_->in_sync.UnableNode(); }
 Epoch Core::current_epoch() const { return impl_->current_epoch; }
+const HashPrefixes& Core::hash_prefixes() const { return impl_->hash_prefixes; }
 const Voters& Core::voters() const { return impl_->voters(); }
 std::string_view Core::MemberName(const NodeId& id) const { return impl_->group.NameOf(id); }
 const std::string& Core::GroupWaitsFor() const { return impl_->group.waiting_for(); }

@@ -99,6 +99,8 @@ struct Core::Impl : ClusterView {
   std::map<LinkId, Link> links;
   std::vector<LinkId> strangers;  // inbound links whose node may be unknown, the oldest first
   LinkId next_link = 1;
+  HashPrefixes hash_prefixes;
+  Millis next_prefixes_note_ms = 0;
   std::map<LinkId, const Link*> probes;  // those of `links`
   bool unproven_links = true;            // `links` has to be searched at the next tick
   std::map<NodeId, Millis> met;          // when this process completed a handshake with the node
@@ -246,6 +248,8 @@ struct Core::Impl : ClusterView {
   bool CompleteHandshake(Received& r);  // false: ignore the rest of the message
   void LearnHeader(Received& r);
   void LearnOwnAddress(const Received& r);
+  bool TakeHashPrefixes(const Received& r);
+  void RefuseOtherHashPrefixes(const Received& r);
   void MoveTo(NodeView* node, Endpoint to);
   Endpoint EndpointFrom(const Received& r) const;
   void LearnRole(Received& r);

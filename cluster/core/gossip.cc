@@ -39,6 +39,7 @@ Message Core::Impl::MakeMessage(MessageType type) {
   h.cluster_ok = state_ok;
   h.abilities = static_cast<uint16_t>(AbilitiesOf(me()) | (joining.active() ? kJoining : 0));
   h.voters_version = voters().version;
+  h.hash_prefixes = hash_prefixes;
   h.paused = IsPrimary(me()) && manual.offset_is_final();
   m.body = EmptyBody{};
   voted |= type == MessageType::kFailoverAuthAck || type == MessageType::kFailoverAuthRequest;

@@ -1,6 +1,6 @@
 // Text forms of the node table: CLUSTER NODES, and nodes.conf as Redis 7.2 writes it.
 //
-//   file  = *line vars
+//   file  = *line [ "option cluster-hash-prefixes " rule *( "," rule ) LF ] vars
 //   line  = id SP address SP flags SP ( primary-id / "-" ) SP ping-sent SP pong-received SP config-epoch SP link-state
 //           *( SP slots ) LF
 //   address = ip ":" port "@" bus-port [ "," hostname *( "," name "=" value ) ]
@@ -191,6 +191,12 @@ std::string Core::Impl::StateText() const {
     AppendNodeLine(text, *node, std::nullopt);
     text += '\n';
   }
+  // Other servers and older versions would skip a variable, and look for keys in the wrong slots. They refuse a line
+  // with three fields.
+  if (std::string rules = hash_prefixes.Text(); !rules.empty()) {
+    std::ranges::replace(rules, ' ', ',');
+    text += fmt::format("option cluster-hash-prefixes {}\n", rules);
+  }
   fmt::format_to(std::back_inserter(text), "vars currentEpoch {} lastVoteEpoch {}", current_epoch,
                  voter.last_vote_epoch());
   // Others skip what they do not know.
@@ -229,6 +235,13 @@ std::string Core::Impl::ParseState(std::string_view text) {
     if (!line.empty() && line.back() == '\r') line.remove_suffix(1);
     auto fields = Split(line, ' ', true);
     if (fields.empty()) continue;
+    if (fields.size() == 3 && fields[0] == "option" && fields[1] == "cluster-hash-prefixes") {
+      std::string rules(fields[2]);
+      std::ranges::replace(rules, ',', ' ');
+      hash_prefixes = HashPrefixes::Parse(rules).value_or(HashPrefixes());
+      if (hash_prefixes.empty()) return fault(line_number, "the hash prefixes are malformed");
+      continue;
+    }
     if (fields[0] == "vars") {
       if (fields.size() % 2 == 0) return fault(line_number, "vars need pairs of name and value");
       for (size_t i = 1; i < fields.size(); i += 2) {

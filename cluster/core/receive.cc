@@ -21,6 +21,11 @@ void Core::Impl::Receive(const MessageReceived& event) {
   NodeView* known = nodes.Find(h.sender);
   if (known && InHandshake(*known)) known = nullptr;
   Received r{event.link, &link->second, message, h, event, known, known};
+  if (h.hash_prefixes != hash_prefixes) {
+    if (!TakeHashPrefixes(r)) return RefuseOtherHashPrefixes(r);
+    // The other node has refused the first greeting.
+    if (!r.link->inbound && !known) return SendPing(event.link, MessageType::kMeet);
+  }
   if (const auto* body = std::get_if<GossipBody>(&message.body)) LearnProof(r, body->extensions);
   if (r.link->probe) return ReceiveOnProbe(r);
   if (r.sender && r.sender != &me()) {
@@ -70,6 +75,44 @@ void Core::Impl::Receive(const MessageReceived& event) {
     default:
       return;
   }
+}
+
+// No key may change its slot, so only a node without keys that knows of no slots takes them. A stray ping is no reason.
+bool Core::Impl::TakeHashPrefixes(const Received& r) {
+  const bool is_empty = !loading && replication.dataset != Dataset::kLoading && replication.keys == Keys::kNone;
+  const bool is_blank = hash_prefixes.empty() && assigned.none() && is_empty;
+  const bool meets = r.link->inbound ? r.header.type == MessageType::kMeet && !options.ignores_meet
+                                     : r.link->node != nullptr && InHandshake(*r.link->node);
+  const bool is_peer = r.known != nullptr && r.known == r.link->node;
+  if (!is_blank || options.in_group() || !(meets || is_peer)) return false;
+  hash_prefixes = r.header.hash_prefixes;
+  Say(Severity::kNotice, "Taking the cluster-hash-prefixes {} of node {}", hash_prefixes.Description(),
+      r.header.sender.view());
+  map_changed = true;
+  WantDurableSave();
+  return true;
+}
+
+// The same slot means other keys to the sender, so nothing in its message counts. The reply lets it take this node's
+// prefixes, or log the difference too.
+void Core::Impl::RefuseOtherHashPrefixes(const Received& r) {
+  constexpr Millis kNoteEveryMs = 10000;
+  const Header& h = r.header;
+  if (h.type == MessageType::kPing || h.type == MessageType::kMeet) {
+    Message reply = MakeMessage(MessageType::kPong);
+    reply.body = GossipBody();
+    SendMessage(r.link_id, reply);
+  }
+  if (now < next_prefixes_note_ms && h.type != MessageType::kMeet) return;
+  next_prefixes_note_ms = now + kNoteEveryMs;
+  if (h.hash_prefixes.empty() && h.abilities != 0 && h.slots.none())
+    return Say(
+        Severity::kNotice,
+        "Offering the cluster-hash-prefixes to node {} at {}:{}. It can join only if it is empty, and its version "
+        "knows that option",
+        h.sender.view(), r.event.peer_ip, h.port);
+  Say(Severity::kWarning, "Refusing node {} at {}:{}: its cluster-hash-prefixes are {}, and this node has {}",
+      h.sender.view(), r.event.peer_ip, h.port, h.hash_prefixes.Description(), hash_prefixes.Description());
 }
 
 // What every message of a known node says of it.

@@ -41,6 +41,9 @@ std::string Agent::WhyNotAdmitted(const Answer& answer, const Report& own) const
   const Report& candidate = *answer.report;
   if (!answer.proven) return "its cluster-join-secret differs from this node's";
   if (candidate.declaration.shape.shards == 0) return "it has no declared shape";
+  const auto takes_prefixes = [](const Report& node) { return node.hash_prefixes.empty() && node.owners == 0; };
+  if (candidate.hash_prefixes != own.hash_prefixes && !takes_prefixes(candidate) && !takes_prefixes(own))
+    return "its cluster-hash-prefixes differ from this node's";
   if (own.owners == 0) return {};
   // A forgotten node that returns with its files usually learns the owners from the replies to its pings. With
   // synchronous replication it accepts a failover only from a member's record, so it has to be admitted first.

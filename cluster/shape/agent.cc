@@ -201,6 +201,7 @@ Report Agent::OwnReport(const Local& local) const {
   report.declaration = declaration();
   report.time_ms = local.now;
   report.coordinator = Coordinator();
+  report.hash_prefixes = core_.hash_prefixes().Text();
   report.assigned_slots = 0;
   for (const NodeView* node : core_.all_nodes()) {
     if (node->is(kHandshake)) continue;

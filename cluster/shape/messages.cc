@@ -51,6 +51,7 @@ void VisitFields(MaybeConst<Report> auto& report, auto& visit) {
   visit("owners", report.owners);
   visit("unreachable", report.unreachable);
   visit("serves", report.serves);
+  visit("hash-prefixes", report.hash_prefixes);
   visit("knows-requester", report.knows_requester);
   visit("awaits-verdict", report.awaits_verdict);
   visit("places", report.places);

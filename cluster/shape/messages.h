@@ -95,6 +95,7 @@ struct Report {
   std::vector<NodeId> unreachable;
   bool serves = false;  // cluster_state is ok
   bool knows_requester = false;
+  std::string hash_prefixes;
   bool awaits_verdict = false;  // the verdict in the request was based on an outdated report of this node, or on none
   std::vector<Place> places;    // of all nodes, if it is the coordinator and the request wants them
 

@@ -38,7 +38,10 @@ struct RdbInfo {
   int64_t replication_offset = 0;
   int replication_database = 0;    // repl-stream-db
   bool offset_without_id = false;  // write the offset in any case
+  std::string hash_prefixes = {};  // of the cluster
 };
+
+inline constexpr std::string_view kHashPrefixesAux = "tessera-hash-prefixes";
 
 class RdbWriter final : public RdbValueWriter {
  public:

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "cluster/base/slot.h"
 #include "protocol/glob.h"
 #include "server/base/reused_buffer.h"
 #include "server/config/config.h"
@@ -200,10 +199,10 @@ void PubSub::PublishEvent(std::string_view channel, std::string_view message) {
   if (relay_ != nullptr) relay_->Send(Kind::kChannel, channel, message);
 }
 
-void PubSub::DropShardChannels(const std::function<bool(uint16_t slot)>& served) {
+void PubSub::DropShardChannels(const std::function<bool(std::string_view channel)>& served) {
   std::vector<std::string> leaving;
   for (const auto& [name, topic] : topics(Kind::kShardChannel))
-    if (!served(cluster::SlotOf(name))) leaving.push_back(name);
+    if (!served(name)) leaving.push_back(name);
   for (const std::string& name : leaving) {
     const std::vector<Session*> listeners = topics(Kind::kShardChannel).at(name).listeners;
     for (Session* session : listeners) {

@@ -68,7 +68,7 @@ class PubSub {
   size_t PublishShard(std::string_view channel, std::string_view message,
                       Receivers receivers = Receivers::kDirectClients);
   // Shard channels of slots that are not `served` here any more lose their listeners, who are told.
-  void DropShardChannels(const std::function<bool(uint16_t slot)>& served);
+  void DropShardChannels(const std::function<bool(std::string_view channel)>& served);
 
   // A keyspace event, if notify-keyspace-events asks for it. `event_class` is the option's letter: '$', 'g', 'x' ...
   // `fields`: of a hash, that the event is about.

@@ -193,6 +193,7 @@ void ClusterShell::EndOfTurn() {
 void ClusterShell::OnBusEvent(const cluster::Event& event) {
   if (std::holds_alternative<cluster::MessageReceived>(event)) TellReplicationStatus();
   Tell(event);
+  FollowHashPrefixes();
 }
 
 void ClusterShell::TellReplicationStatus() {

@@ -181,6 +181,7 @@ class ClusterShell {
   // slot_contents.cc
   void DropKeys(const cluster::SlotSet& slots);
   void DropShardChannels();
+  void FollowHashPrefixes();
   void RefreshRouting();
   // startup.cc
   cluster::Options CoreOptions() const;

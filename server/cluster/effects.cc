@@ -139,7 +139,9 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
       PubSub& pubsub = shell.services_.pubsub;
       if (publish.sharded) {
         const size_t subscribers = pubsub.PublishShard(publish.channel, publish.message);
-        shell.services_.key_usage.CountShardMessage(publish.channel, publish.message, subscribers);
+        if (KeyUsage& usage = shell.services_.key_usage; !usage.slots.empty())
+          usage.CountShardMessage(shell.services_.keyspace.SlotOf(publish.channel), publish.channel, publish.message,
+                                  subscribers);
       } else {
         pubsub.Publish(publish.channel, publish.message);
       }

@@ -54,10 +54,16 @@ void ClusterShell::DropKeys(const cluster::SlotSet& slots) {
 void ClusterShell::DropShardChannels() {
   if (!has_slots() || services_.pubsub.size(PubSub::Kind::kShardChannel) == 0) return;
   const cluster::NodeView& me = core_->me();
-  services_.pubsub.DropShardChannels([&](uint16_t slot) {
-    const cluster::NodeView* owner = core_->OwnerOf(slot);
+  services_.pubsub.DropShardChannels([&](std::string_view channel) {
+    const cluster::NodeView* owner = core_->OwnerOf(services_.keyspace.SlotOf(channel));
     return owner != nullptr && (owner->id == me.id || (me.is(cluster::kReplica) && owner->id == me.primary));
   });
+}
+
+// This is no effect of the core, because effects can wait, and no key may be created in between.
+void ClusterShell::FollowHashPrefixes() {
+  if (has_slots() && services_.keyspace.hash_prefixes() != core_->hash_prefixes())
+    services_.keyspace.SetHashPrefixes(core_->hash_prefixes());
 }
 
 void ClusterShell::RefreshRouting() {

@@ -47,6 +47,9 @@ cluster::Options ClusterShell::CoreOptions() const {
                      .witness = config.failover_witness,
                      .sentinel_port = static_cast<uint16_t>(config.sentinel_port),
                      .primary_port = static_cast<uint16_t>(config.primary_port)};
+  if (config.cluster_enabled)
+    options.hash_prefixes =
+        cluster::HashPrefixes::Parse(config.cluster_hash_prefixes).value_or(cluster::HashPrefixes());
   options.tls_cluster = config.tls_cluster;
   options.announced.ip = config.cluster_announce_ip;
   options.announced.hostname = config.cluster_announce_hostname;
@@ -66,6 +69,13 @@ cluster::Options ClusterShell::CoreOptions() const {
 
 Error ClusterShell::ReadNodesFile() {
   if (Error error = files_->Open(CoreOptions(), core_)) return error;
+  if (const cluster::HashPrefixes& wanted = core_->options().hash_prefixes;
+      !wanted.empty() && wanted != core_->hash_prefixes())
+    return fmt::format(
+        "cluster-hash-prefixes is {}, but this node's cluster was created with {}. Remove the option. To change the "
+        "prefixes, copy the data into a new cluster with tessera-cluster copy",
+        wanted.Description(), core_->hash_prefixes().Description());
+  FollowHashPrefixes();
   held_ = std::make_unique<cluster::HeldEffects>(*core_);
   save_waits_ =
       std::make_unique<SaveWaits>(loop_, *core_, *held_, files_->saver(), services_.blocking, services_.clients.held());

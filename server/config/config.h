@@ -342,6 +342,7 @@ struct Config {
   int64_t cluster_announce_client_port;
   int64_t cluster_announce_client_tls_port;
   EndpointType cluster_preferred_endpoint_type;
+  std::string cluster_hash_prefixes;  // Keyspace::hash_prefixes has those in effect
   std::string cluster_seeds;  // words host[:port[@bus-port]]
   ClusterVoters cluster_voters;
   int64_t cluster_shards;  // 0: no shape is declared

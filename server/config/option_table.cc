@@ -1,5 +1,6 @@
 #include <climits>
 
+#include "cluster/base/hash_prefixes.h"
 #include "protocol/args.h"
 #include "server/base/version.h"
 #include "server/config/option.h"
@@ -690,6 +691,10 @@ constexpr Option kOptions[] = {
         .Described(
             "Hosts, each as host[:port[@bus-port]], at which to look for known nodes whose address has changed. With "
             "cluster-shards, a new node also finds its cluster there."),
+    String<&Config::cluster_hash_prefixes>("cluster-hash-prefixes", "", kImmutable | kMultiWord | kEmptyIsUnset, {},
+                                           cluster::HashPrefixes::Refusal)
+        .Described("Key prefixes that act as hash tags, such as bull:*: with * for one segment. They are fixed when "
+                   "the cluster is created, and joining nodes get them."),
     Int<&Config::cluster_shards>("cluster-shards", "0", 0, 1000)
         .With(kNodeLocal)
         .Described("Number of shards that the cluster forms and keeps by itself. A change spreads to all nodes. 0 "

@@ -68,6 +68,7 @@ constexpr Dependency kDependencies[] = {
     {"cluster-seeds", kCluster, kSerious},
     {"cluster-voters", kCluster, kMinor},
     {"cluster-databases", kCluster, kMinor},
+    {"cluster-hash-prefixes", kCluster, kMinor},
     {"cluster-slot-stats-enabled", kCluster, kMinor},
     {"cluster-replicas-per-shard", kShape, kSerious},
     {"cluster-replace-lost-shards", kShape, kSerious},

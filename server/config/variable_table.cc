@@ -251,6 +251,7 @@ constexpr Variable kVariables[] = {
     {.name = "TESSERA_PASSWORD", .apply = UsePassword, .flags = kOutsideImageToo | kHasFileForm | kServerPassword},
     {.name = "TESSERA_USER", .option = "masteruser", .flags = kOutsideImageToo},
     {.name = "TESSERA_JOIN_SECRET", .option = "cluster-join-secret", .flags = kOutsideImageToo | kHasFileForm},
+    {.name = "TESSERA_HASH_PREFIXES", .option = "cluster-hash-prefixes", .flags = kOutsideImageToo},
     {.name = "TESSERA_PORT", .apply = UseOwnPort, .flags = kOutsideImageToo | kPortNumber},
     {.name = "TESSERA_CERTIFICATES", .apply = UseCertificates, .flags = kOutsideImageToo},
 };

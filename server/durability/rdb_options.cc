@@ -28,7 +28,8 @@ SnapshotOptions RdbOptions(const config::Config& config, const store::Keyspace& 
                   .replication_id = server_state.known_as(),
                   .replication_offset = stream.offset(),
                   .replication_database = std::max(0, stream.selected_db()),
-                  .offset_without_id = config.has_bus()};
+                  .offset_without_id = config.has_bus(),
+                  .hash_prefixes = keyspace.hash_prefixes().Text()};
   return options;
 }
 

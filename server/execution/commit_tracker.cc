@@ -23,7 +23,7 @@ CommitTracker::~CommitTracker() {
 
 void CommitTracker::StartTracking() {
   if (tracks()) return;
-  keys_.emplace();
+  keys_.emplace(keyspace_.hash_prefixes());
   keyspace_.AddObserver(this);
   closed_ = committed_ = stream_.position();
   barrier_.set_tracks_replies(true);

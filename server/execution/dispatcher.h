@@ -146,7 +146,7 @@ class Dispatcher {
   ExecutionUnit& unit_;
   const ChangeReporter& reporter_;
   Gatekeeper& gates_;
-  SlotMeter slot_meter_{services_.key_usage, unit_};
+  SlotMeter slot_meter_{services_.key_usage, unit_, services_.keyspace};
   std::vector<Failure> failed_in_transaction_;
   Error refusal_;  // from the gates; a member, so that requests which pass need not make one
   bool asked_ = false, is_retrying_ = false;

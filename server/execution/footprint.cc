@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <cassert>
 
-#include "cluster/base/slot.h"
 #include "protocol/number.h"
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
+#include "server/store/keyspace.h"
 
 namespace tessera {
 namespace {
@@ -95,7 +95,7 @@ void FootprintBuilder::AddCommand(int db, int databases, const CommandRow& row, 
 
 Footprint::Key& FootprintBuilder::AddKey(int db, std::string_view name) {
   assert(db >= 0);
-  const cluster::Slot slot = services_.in_cluster() ? cluster::SlotOf(name) : 0;
+  const cluster::Slot slot = services_.in_cluster() ? services_.keyspace.SlotOf(name) : 0;
   return footprint_.keys.emplace_back(Footprint::Key{name, db, slot});
 }
 

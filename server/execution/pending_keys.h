@@ -11,7 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "cluster/base/slot.h"
+#include "cluster/base/hash_prefixes.h"
 #include "server/execution/stream.h"
 #include "server/store/hash.h"
 
@@ -19,6 +19,8 @@ namespace tessera {
 
 class PendingKeys {
  public:
+  explicit PendingKeys(const cluster::HashPrefixes& prefixes) : prefixes_(prefixes) {}
+
   void Add(std::string_view key, StreamPosition position, StreamPosition committed) {
     recent_.push_back({store::HashKey(key, 0), position});
     if (recent_.size() == kRecentMax) IndexRecent(committed);
@@ -49,7 +51,7 @@ class PendingKeys {
     const uint64_t hash = store::HashKey(key, 0);
     const Bucket& bucket = buckets_[hash % kBuckets];
     StreamPosition position = std::max(all_, bucket.any_key);
-    if (latest_slot_ > committed) position = std::max(position, slots_[cluster::SlotOf(key)]);
+    if (latest_slot_ > committed) position = std::max(position, slots_[prefixes_.SlotOf(key)]);
     if (bucket.overflow > committed)
       if (const auto found = overflow_.find(hash); found != overflow_.end())
         position = std::max(position, found->second);
@@ -102,6 +104,7 @@ class PendingKeys {
   size_t prune_at_ = kRecentMax;
   std::vector<StreamPosition> slots_;  // empty until a whole slot has changed
   StreamPosition latest_overflow_ = 0, latest_slot_ = 0, all_ = 0;
+  const cluster::HashPrefixes& prefixes_;
 };
 
 }  // namespace tessera

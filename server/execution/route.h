@@ -19,6 +19,7 @@ struct Route {
     kServe,
     // Another node serves it.
     kMoved,
+    kMovedByPrefix,  // a hash prefix gives the key another slot than a cluster client computes
     kAsk,
     // No node can serve it as it is, or at the moment.
     kCrossSlot,
@@ -32,7 +33,7 @@ struct Route {
 
   Kind kind = Kind::kServe;
   uint16_t slot = 0;
-  const cluster::NodeView* to = nullptr;  // for kMoved and kAsk; valid until the next event of the cluster
+  const cluster::NodeView* to = nullptr;  // if another node serves it; valid until the next event of the cluster
 
   bool is_local() const { return kind == Kind::kServe; }
 };

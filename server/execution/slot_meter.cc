@@ -2,10 +2,10 @@
 
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "protocol/request_writer.h"
 #include "server/execution/execution_unit.h"
 #include "server/records/key_usage.h"
+#include "server/store/keyspace.h"
 
 namespace tessera {
 namespace {
@@ -23,7 +23,7 @@ uint64_t ReceivedBytes(const Session& session, SlotMeter::Request request) {
 
 int SlotMeter::SlotOf(const CommandRow& row, Request request) {
   const RequestKeys& keys = request_keys_.Find(row, request);
-  return keys.empty() ? -1 : cluster::SlotOf(keys.front().name);
+  return keys.empty() ? -1 : keyspace_.SlotOf(keys.front().name);
 }
 
 void SlotMeter::OnQueued(Session& session, const CommandRow& row, Request request) {

@@ -16,6 +16,9 @@
 
 namespace tessera {
 
+namespace store {
+class Keyspace;
+}
 class ExecutionUnit;
 struct KeyUsage;
 
@@ -23,7 +26,8 @@ class SlotMeter {
  public:
   using Request = std::span<const std::string_view>;
 
-  SlotMeter(KeyUsage& usage, const ExecutionUnit& unit) : usage_(usage), unit_(unit) {}
+  SlotMeter(KeyUsage& usage, const ExecutionUnit& unit, const store::Keyspace& keyspace)
+      : usage_(usage), unit_(unit), keyspace_(keyspace) {}
 
   void OnQueued(Session& session, const CommandRow& row, Request request);
   // EXEC has executed a command of a transaction in `slot`, and has replied `reply_bytes` so far.
@@ -39,6 +43,7 @@ class SlotMeter {
 
   KeyUsage& usage_;
   const ExecutionUnit& unit_;
+  const store::Keyspace& keyspace_;
   int transaction_slot_ = -1;  // of the running EXEC
   int last_slot_ = -1;         // of the command that was executed last
   RequestKeys request_keys_;

@@ -199,6 +199,8 @@ status::NodeActivity ReportActivity(const Services& services, Now now, const Vie
   AddSamples(log.sampler, now, viewer, report);
   AddSlowLog(services, viewer, report);
   AddClients(services, now, viewer, report);
+  report.scripts_with_prefix = log.script_prefix.Scripts(now.mono_ms());
+  if (viewer.SeesEveryKey()) report.proposed_prefix = log.script_prefix.rule();
   if (services.server_state.is_loading() || services.replication.is_replica()) return report;
   AddMemory(services, viewer, report);
   const bool is_copy_gone = services.clients.Find(log.copy_client_id) == nullptr;

@@ -9,6 +9,7 @@
 #include "server/cluster/shape/shape_shell.h"
 #include "server/execution/commit_tracker.h"
 #include "server/replication/copy/target_state.h"
+#include "server/store/keyspace.h"
 
 namespace tessera::metrics {
 namespace {
@@ -195,6 +196,11 @@ Value SlotsUsedTogether(Source s) {
                      s.services.config.cluster_colocate_max_imbalance, GroupsText(groups));
 }
 
+Value HashPrefixesInEffect(Source s) {
+  const cluster::HashPrefixes& prefixes = s.services.keyspace.hash_prefixes();
+  return prefixes.empty() ? Value(kAbsent) : prefixes.Text();
+}
+
 template <int Differences::Counts::*Member>
 Value NodesThatDiffer(Source s) {
   return s.services.bus == nullptr ? Value(kAbsent) : Int(Differences::Count(s.services.bus->core()).*Member);
@@ -237,6 +243,7 @@ constexpr MetricRow kCluster[] = {
      [](Source s) { return Flag(s.services.in_cluster()); },
      {"cluster_enabled", "1 in cluster mode."}},
     {"cluster_plan_state", kText, PlanState, {"cluster_plan_done", "1 if the cluster has its declared shape."}},
+    {"cluster_hash_prefixes", kText, HashPrefixesInEffect},
     {"cluster_slots_used_together", kText, SlotsUsedTogether},
     {"shared_settings_version",
      kGauge,

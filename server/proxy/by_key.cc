@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "cluster/base/slot.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/cluster/routing/redirection.h"
@@ -22,7 +21,8 @@ namespace {
 // Any shard can refuse a malformed command. But CMS.MERGE looks at its first key before it counts the others.
 Part BeginPartFor(const Request& request, int slot) {
   if (slot != kNoKeys) return BeginPart(request, slot);
-  return BeginKeylessPart(request, request.argv.size() > 1 ? cluster::SlotOf(request.argv[1]) : 0);
+  return BeginKeylessPart(request,
+                          request.argv.size() > 1 ? request.client.proxy().hash_prefixes().SlotOf(request.argv[1]) : 0);
 }
 
 // MIGRATE ... KEYS. It is not atomic on one server either: it may fail after some of its keys.
@@ -31,12 +31,13 @@ void MigrateSlotBySlot(const Request& request) {
   FindRoutedKeys(request.row, request.argv, keys);
   const Splitting splitting = {.step = 1, .head = static_cast<size_t>(keys[0].index)};
   if (!CanSplit(request.argv, splitting)) return RefuseCrossSlot(request);
-  request.client.queue().Add(PartsOf(request, SplitBySlot(request.argv, splitting)),
-                             [&session = request.client.session()](std::span<Part> parts) {
-                               if (ReplyIfPartFailed(session, parts)) return;
-                               const auto moved = std::ranges::find(parts, std::string_view("+OK\r\n"), &Part::reply);
-                               session.out.Append((moved != parts.end() ? *moved : parts[0]).reply);
-                             });
+  request.client.queue().Add(
+      PartsOf(request, SplitBySlot(request.client.proxy().hash_prefixes(), request.argv, splitting)),
+      [&session = request.client.session()](std::span<Part> parts) {
+        if (ReplyIfPartFailed(session, parts)) return;
+        const auto moved = std::ranges::find(parts, std::string_view("+OK\r\n"), &Part::reply);
+        session.out.Append((moved != parts.end() ? *moved : parts[0]).reply);
+      });
 }
 
 // Returns kSeveralSlots if the keys are on several shards.
@@ -57,7 +58,7 @@ std::optional<int> SlotOfDelegate(const Request& script) {
   int chosen = 0, lead = 0;
   const OutboundLink* node = nullptr;
   for (const RequestKey& key : proxy.spare_keys().Find(script.row, script.argv)) {
-    const int slot = cluster::SlotOf(key.name);
+    const int slot = proxy.hash_prefixes().SlotOf(key.name);
     if (lead == 0) {
       chosen = slot;
       node = proxy.links().OwnerOf(slot);
@@ -89,7 +90,7 @@ bool HandsOff(const CommandRow& row) {
     part.has_several_slots = part.hands_off = true;
     return SendWhole(request, std::move(part));
   }
-  const Split split = SplitBySlot(request.argv, across.splitting);
+  const Split split = SplitBySlot(request.client.proxy().hash_prefixes(), request.argv, across.splitting);
   client.queue().Add(PartsOf(request, split), [&session = client.session(), merge = MergeFor(across.merging),
                                                piece_of_key = split.piece_of_key](std::span<Part> parts) {
     if (ReplyIfPartFailed(session, parts)) return;
@@ -143,7 +144,7 @@ int CommonSlot(const Request& request, int slot) {
   if (request.row.has(kShowsAnyKey) && cross_slot::PatternsOf(request.row, request.argv)) [[unlikely]]
     return kSeveralSlots;
   for (const RequestKey& key : request.client.proxy().spare_keys().Find(request.row, request.argv)) {
-    const int own = cluster::SlotOf(key.name);
+    const int own = request.client.proxy().hash_prefixes().SlotOf(key.name);
     if (slot != kNoKeys && slot != own) return kSeveralSlots;
     slot = own;
   }
@@ -256,14 +257,14 @@ void ToOwnerAsScript(const Request& request) {
   SendWhole(request, std::move(part));
 }
 
-Split SplitBySlot(Argv argv, const Splitting& splitting) {
+Split SplitBySlot(const cluster::HashPrefixes& prefixes, Argv argv, const Splitting& splitting) {
   Split split;
   std::unordered_map<int, uint32_t> piece_of_slot;
   const auto append = [](Argv arguments, std::vector<std::string_view>& piece) {
     piece.insert(piece.end(), arguments.begin(), arguments.end());
   };
   for (size_t key = splitting.head; key < argv.size() - splitting.tail; key += splitting.step) {
-    const auto [place, is_new] = piece_of_slot.try_emplace(cluster::SlotOf(argv[key]), split.pieces.size());
+    const auto [place, is_new] = piece_of_slot.try_emplace(prefixes.SlotOf(argv[key]), split.pieces.size());
     if (is_new) append(argv.first(splitting.head), split.pieces.emplace_back(place->first, 0).second);
     append(argv.subspan(key, splitting.step), split.pieces[place->second].second);
     split.piece_of_key.push_back(place->second);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "server/proxy/client.h"
 #include "server/proxy/merges.h"
 #include "server/proxy/rules.h"
@@ -27,7 +28,7 @@ struct Split {
   std::vector<std::pair<int, std::vector<std::string_view>>> pieces;  // a slot, and its command
   std::vector<uint32_t> piece_of_key;
 };
-Split SplitBySlot(Argv argv, const Splitting& splitting);
+Split SplitBySlot(const cluster::HashPrefixes& prefixes, Argv argv, const Splitting& splitting);
 std::vector<Part> PartsOf(const Request& request, const Split& split);
 std::vector<std::string_view> RepliesOf(std::span<const Part> parts);
 // Appends directives that replace the forwarded session's fieldsets by those of the client.

@@ -12,7 +12,7 @@ OneShard::OneShard(Proxy& proxy) : proxy_(proxy) { proxy.links().Refresh(); }
 void OneShard::AddKeys(const CommandRow& row, Argv argv) {
   needs_several_ |= row.has(kShowsAnyKey) && cross_slot::PatternsOf(row, argv);
   for (const RequestKey& key : proxy_.spare_keys().Find(row, argv))
-    if (!needs_several_) AddSlot(cluster::SlotOf(key.name));
+    if (!needs_several_) AddSlot(proxy_.hash_prefixes().SlotOf(key.name));
 }
 
 void OneShard::AddSlot(cluster::Slot slot) {

@@ -24,6 +24,7 @@
 #include "server/proxy/script_history.h"
 #include "server/requests/import_pacer.h"
 #include "server/rows/request_keys.h"
+#include "server/store/keyspace.h"
 
 namespace tessera::proxy {
 
@@ -46,6 +47,7 @@ class Proxy {
   // ---- for the clients
   EventLoop& loop() { return loop_; }
   Services& services() { return services_; }
+  const cluster::HashPrefixes& hash_prefixes() const { return services_.keyspace.hash_prefixes(); }
   OutboundLinks& links() { return outbound_; }
   Events& events() { return events_; }
   LinkMonitor& monitor() { return monitor_; }
@@ -88,7 +90,7 @@ class Proxy {
   protocol::OutputBuffer spare_output_;
   RequestKeys spare_keys_;
   cross_slot::CopiesPool copies_;
-  ScriptHistory script_history_;
+  ScriptHistory script_history_{hash_prefixes()};
   uint64_t last_transaction_;  // it starts at random, so that it differs from that of every other process
   uint64_t cron_runs_ = 0;
   bool is_entry_ = false;  // it has opened links

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "cluster/base/hash_prefixes.h"
 #include "server/proxy/cross_slot/key_guesses.h"
 #include "server/store/hash.h"
 
@@ -17,6 +18,8 @@ class ScriptHistory {
  public:
   // Of EVAL, EVALSHA or FCALL.
   using Argv = std::span<const std::string_view>;
+
+  explicit ScriptHistory(const cluster::HashPrefixes& prefixes) : prefixes_(prefixes) {}
 
   bool ExpectsOtherShards(Argv script) const { return !runs_left_.empty() && runs_left_.contains(HashOf(script)); }
   // Call it when a script has run across shards.
@@ -40,12 +43,13 @@ class ScriptHistory {
   static constexpr uint8_t kRunsToForget = 4;
 
   // One script may serve queues with and without a hash tag.
-  static uint64_t HashOf(Argv script) {
+  uint64_t HashOf(Argv script) const {
     const bool has_key = script.size() > 3 && script[2] != "0";
-    const bool has_hash_tag = has_key && script[3].find('{') != std::string_view::npos;
+    const bool has_hash_tag = has_key && !prefixes_.TagOf(script[3]).empty();
     return store::HashKey(script[1], has_hash_tag ? 1 : 0);
   }
 
+  const cluster::HashPrefixes& prefixes_;
   std::unordered_map<uint64_t, uint8_t> runs_left_;
   std::unordered_map<uint64_t, std::shared_ptr<cross_slot::KeyGuesses>> guesses_;
 };

@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "protocol/ascii.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
@@ -234,9 +233,10 @@ void ForwardDebug(const Request& request) {
     return request.client.Refuse(request.row, "ERR This subcommand of DEBUG is not available on proxy-port");
   if (!IsAmong(name, "digest-value htstats-key object sdslen") || request.argv.size() < 3)
     return request.client.RunHereNow(request.row, request.argv);
-  const int slot = cluster::SlotOf(request.argv[2]);
+  const int slot = request.client.proxy().hash_prefixes().SlotOf(request.argv[2]);
   for (const std::string_view key : request.argv.subspan(2))
-    if (name == "digest-value" && cluster::SlotOf(key) != slot) return RefuseCrossSlot(request);
+    if (name == "digest-value" && request.client.proxy().hash_prefixes().SlotOf(key) != slot)
+      return RefuseCrossSlot(request);
   SendToEach(request, {BeginKeylessPart(request, slot)}, FinishBy(request, AllSucceed));
 }
 

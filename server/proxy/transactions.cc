@@ -231,16 +231,17 @@ void QueueUnlessFull(const Request& request) {
 void ForwardWatch(const Request& request) {
   Client& client = request.client;
   if (client.session().transaction.open) return client.RunHereNow(request.row, request.argv);  // which refuses it
-  client.queue().Add(PartsOf(request, SplitBySlot(request.argv, {.step = 1})), [&client](std::span<Part> parts) {
-    auto& watch = client.watch();
-    for (const Part& part : parts) {
-      if (protocol::IsRawError(part.reply)) continue;
-      if (!watch) watch = Client::Watch();
-      const auto& place = watch->slots.insert({part.slot, {part.node, part.asking}}).first->second;
-      watch->broken |= part.node != place.node;
-    }
-    MergeParts(client.session(), AllSucceed, {}, parts);
-  });
+  client.queue().Add(PartsOf(request, SplitBySlot(client.proxy().hash_prefixes(), request.argv, {.step = 1})),
+                     [&client](std::span<Part> parts) {
+                       auto& watch = client.watch();
+                       for (const Part& part : parts) {
+                         if (protocol::IsRawError(part.reply)) continue;
+                         if (!watch) watch = Client::Watch();
+                         const auto& place = watch->slots.insert({part.slot, {part.node, part.asking}}).first->second;
+                         watch->broken |= part.node != place.node;
+                       }
+                       MergeParts(client.session(), AllSucceed, {}, parts);
+                     });
 }
 
 bool ExecRunsAlone(Client& client) {

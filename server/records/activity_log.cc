@@ -36,6 +36,7 @@ void ActivityLog::AddEnclosingStall(int64_t duration_us, const CommandRow* comma
 
 void ActivityLog::Reset() {
   sampler.Clear();
+  script_prefix = {};
   history.steps.clear();
   totals = {};
   totals[LastHour::kCoveredMs] = MonotonicUs() / 1000;

@@ -9,6 +9,7 @@
 
 #include "server/records/last_hour.h"
 #include "server/records/latency_histogram.h"
+#include "server/records/prefix_proposal.h"
 #include "server/records/request_sampler.h"
 
 namespace tessera {
@@ -51,6 +52,7 @@ class ActivityLog {
   const std::vector<Stall>& stalls() const { return stalls_; }
 
   RequestSampler sampler;
+  PrefixProposal script_prefix;
   std::vector<KeyPosition> sampled_keys;  // reused
   LastHour history;
   LastHour::Step totals = {};  // the counters when they were last added to the history

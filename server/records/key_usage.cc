@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cluster/base/slot.h"
+#include "cluster/base/types.h"
 #include "protocol/request_writer.h"
 
 namespace tessera {
@@ -13,10 +13,10 @@ void KeyUsage::ResetSlotsExcept(const cluster::NodeId& primary, const cluster::S
     if (!owned[slot]) slots[slot] = {};
 }
 
-void KeyUsage::CountShardMessage(std::string_view channel, std::string_view message, size_t subscribers) {
-  if (slots.empty()) return;
+void KeyUsage::CountShardMessage(uint16_t slot, std::string_view channel, std::string_view message,
+                                 size_t subscribers) {
   const std::string_view frame[] = {"smessage", channel, message};
-  slots[cluster::SlotOf(channel)].bytes_out += protocol::RequestBytes(frame) * subscribers;
+  slots[slot].bytes_out += protocol::RequestBytes(frame) * subscribers;
 }
 
 }  // namespace tessera

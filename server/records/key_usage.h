@@ -28,7 +28,8 @@ struct KeyUsage {
   // A slot's statistics start again when it changes its owner. `primary` is that of this node's shard.
   void ResetSlotsExcept(const cluster::NodeId& primary, const cluster::SlotSet& owned);
   // A message of a shard channel was sent to so many subscribers.
-  void CountShardMessage(std::string_view channel, std::string_view message, size_t subscribers);
+  // Only while `slots` is not empty.
+  void CountShardMessage(uint16_t slot, std::string_view channel, std::string_view message, size_t subscribers);
 };
 
 }  // namespace tessera

@@ -52,6 +52,7 @@ struct Session::ReplicaSide {
   bool knows_slot_marks = false;  // CLUSTER SETSLOT in the stream
   UnknownWords unknown;           // derived from the three above when the replica goes online
   bool only_image = false;       // REPLCONF rdb-only: a backup, not a replica
+  bool knows_hash_prefixes = false;
   bool is_follower = false;      // a tool that reads the stream, and never counts as a replica
   bool wants_keys = true;        // in its image; REPLCONF rdb-filter-only
   bool wants_functions = true;   // the same

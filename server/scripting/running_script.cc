@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cassert>
 
-#include "cluster/base/slot.h"
 #include "protocol/number.h"
 #include "server/acl/users.h"
 #include "server/clients/monitors.h"
@@ -22,6 +21,7 @@
 #include "server/rows/command_table.h"
 #include "server/scripting/memory_budget.h"
 #include "server/scripting/scripts.h"
+#include "server/store/keyspace.h"
 
 namespace tessera {
 namespace {
@@ -143,7 +143,7 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   const bool may_be_void = may_redirect_ || services_.unit.tentative_run() != nullptr;
   const auto before_reply = may_be_void ? ctx.session.out.End() : protocol::OutputBuffer::Mark();
   if (!read_only_ && trial_ == nullptr) services_.dispatcher.gates().IsFull();  // its first write uses the result
-  slot_ = keys > 0 && services_.in_cluster() ? cluster::SlotOf(rest[0]) : -1;
+  slot_ = keys > 0 && services_.in_cluster() ? services_.keyspace.SlotOf(rest[0]) : -1;
   wall_ms_ = ctx.now.unix_ms;
   StandForCaller();
   if (caller_->draws != nullptr) BeginDraws(*caller_->draws);
@@ -309,7 +309,7 @@ void RunningScript::RedirectIfElsewhere(const CommandRow& row, std::span<const s
 std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const std::string_view> argv) {
   const auto undeclared_key_error = [&] {
     for (const RequestKey& key : RequestKeys(row, argv))
-      if (cluster::SlotOf(key.name) != slot_) return UndeclaredKeyError(key.name);
+      if (services_.keyspace.SlotOf(key.name) != slot_) return UndeclaredKeyError(key.name);
     return std::string();
   };
   if (row.keys.empty()) {
@@ -329,7 +329,7 @@ std::string RunningScript::RoutingRefusal(const CommandRow& row, std::span<const
   if ((flags_ & (scripting::kCompatible | scripting::kAllowCrossSlotKeys)) != 0 || caller_->spans_slots) return {};
   const RequestKeys keys(row, argv);
   if (keys.empty()) return {};
-  const int slot = cluster::SlotOf(keys.front().name);
+  const int slot = services_.keyspace.SlotOf(keys.front().name);
   if (slot_ >= 0 && slot != slot_)
     return caller_->is_forwarded() ? undeclared_key_error()
                                    : "ERR Script attempted to access keys that do not hash to the same slot";

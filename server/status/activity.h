@@ -83,6 +83,8 @@ struct NodeActivity {
     visit("unread", self.unread);
     visit("event", self.events);
     visit("read_only_idle_s", self.read_only_idle_s);
+    visit("scripts_with_prefix", self.scripts_with_prefix);
+    visit("proposed_prefix", self.proposed_prefix);
     visit("keys_without_ttl", self.keys_without_ttl);
     visit("eviction_policy", self.eviction_policy);
     MemoryProfile::ForEachField(self.memory, visit);
@@ -102,7 +104,9 @@ struct NodeActivity {
   std::vector<Quantity> waits;   // how many requests wait for each thing
   std::vector<Quantity> unread;  // the bytes of the clients that do not read
   std::vector<Event> events;
-  int64_t read_only_idle_s = 0;  // since the last write of the copy that has made this node read-only
+  int64_t read_only_idle_s = 0;     // since the last write of the copy that has made this node read-only
+  int64_t scripts_with_prefix = 0;  // that ran across shards, although their keys share a prefix
+  std::string proposed_prefix;      // empty if it is hidden
   int64_t keys_without_ttl = 0;
   std::string eviction_policy;  // empty without maxmemory
   MemoryProfile memory;         // from a small sample

@@ -59,6 +59,7 @@ class Assessment {
     AddMoves();
     AddPlan();
     AddAdvice();
+    ProposeHashPrefix();
     AddTotals();
     for (const auto& [reason, count] : refusals_)
       Warn(fmt::format("No metrics from {}: {}", Counted(count, "node"), reason));
@@ -369,6 +370,22 @@ class Assessment {
     overview_.advice = fmt::format(
         "Moving {} would speed up {} requests/s that cross shards. Run: tessera-cluster colocate {}",
         Counted(plan.slots, "slot"), CountText(plan.requests_per_s), plan.migrations.front().target->address.Text());
+  }
+
+  void ProposeHashPrefix() {
+    constexpr int64_t kScriptsMin = 100;
+    const auto scripts_of = [](const Member& member) {
+      return member.report.activity != nullptr ? member.report.activity->scripts_with_prefix : 0;
+    };
+    const auto busiest = std::ranges::max_element(survey_.members, {}, scripts_of);
+    if (busiest == survey_.members.end() || scripts_of(*busiest) < kScriptsMin) return;
+    const std::string& rule = busiest->report.activity->proposed_prefix;
+    // The other advice ends with a command, so it stays last.
+    overview_.advice = fmt::format(
+        "Scripts run across shards, although their keys share a prefix. To keep them in one slot, put a hash tag into "
+        "the prefix, or copy the data into a new cluster with cluster-hash-prefixes{}.{}{}",
+        rule.empty() ? "" : fmt::format(" '{}'", Printable(rule)), overview_.advice.empty() ? "" : " ",
+        overview_.advice);
   }
 
   void AddTotals() {

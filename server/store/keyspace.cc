@@ -38,10 +38,16 @@ Keyspace::~Keyspace() {
   }
 }
 
+void Keyspace::SetHashPrefixes(const cluster::HashPrefixes& prefixes) {
+  STORE_CHECK(options_.cluster && !has_hash_prefixes_ && size() == 0);
+  hash_prefixes_ = prefixes;
+  has_hash_prefixes_.store(true, std::memory_order_release);
+}
+
 KeyRef Keyspace::Prepare(std::string_view key) const {
   if (prepared_ != nullptr && prepared_->text().data() == key.data() && prepared_->text().size() == key.size())
     return *prepared_;
-  return Prepare(key, options_.slot_of != nullptr ? options_.slot_of(key) : 0);
+  return Prepare(key, options_.slot_of != nullptr ? SlotOf(key) : 0);
 }
 
 [[gnu::flatten]] KeyRef Keyspace::Prepare(std::string_view key, uint16_t slot) const {

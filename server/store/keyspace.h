@@ -5,11 +5,12 @@
 // thread owns all of it. Nothing here allocates per operation except the entry itself.
 //
 // In cluster mode each database has a table per slot, otherwise one table. Keys are hashed by XXH3
-// with the seed of the process. Slots come from a function handed in, so that the store does not depend on cluster/.
+// with the seed of the process. Slots come from a function handed in, unless the cluster has hash prefixes.
 //
 // Failure: mutators return false when the arena's address space or the heap is exhausted; the key is then unchanged.
 #pragma once
 
+#include <atomic>
 #include <bitset>
 #include <cstddef>
 #include <cstdint>
@@ -23,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "server/store/derived_data.h"
 #include "server/store/entry.h"
 #include "server/store/section.h"
@@ -420,6 +422,16 @@ class Keyspace {
   Database& db(int index) { return *databases_[index]; }
   const Database& db(int index) const { return *databases_[index]; }
 
+  // Any thread may call it. Outside cluster mode it returns the ordinary slot, whereas Prepare gives every key slot 0.
+  uint16_t SlotOf(std::string_view key) const {
+    if (has_hash_prefixes_.load(std::memory_order_acquire)) [[unlikely]]
+      return hash_prefixes_.SlotOf(key);
+    return options_.slot_of != nullptr ? options_.slot_of(key) : cluster::OrdinarySlotOf(key);
+  }
+  const cluster::HashPrefixes& hash_prefixes() const { return hash_prefixes_; }
+  // At most once, and only while there are no keys.
+  void SetHashPrefixes(const cluster::HashPrefixes& prefixes);
+
   // Hash and slot, computed once for prefetch, routing and execution. The text must outlive the result.
   KeyRef Prepare(std::string_view key) const;
   // While this lives, Prepare knows the key by the address of its text, which must not change meanwhile.
@@ -457,7 +469,7 @@ class Keyspace {
   // The keys of a locked slot are neither deleted when they expire, nor evicted. A transaction relies on them.
   void AskForLockedSlots(std::function<bool(uint16_t slot)> is_locked) { is_locked_ = std::move(is_locked); }
   bool IsLocked(uint16_t slot) const { return is_locked_ && is_locked_(slot); }
-  bool IsLocked(std::string_view key) const { return is_locked_ && is_locked_(options_.slot_of(key)); }
+  bool IsLocked(std::string_view key) const { return is_locked_ && is_locked_(SlotOf(key)); }
   // For a while, in place of what the source says; returns what was set before.
   std::optional<ExpiryMode> SetExpiryMode(std::optional<ExpiryMode> mode) { return std::exchange(expiry_mode_, mode); }
   ExpiryMode expiry_mode() const {
@@ -601,6 +613,8 @@ class Keyspace {
   int64_t access_ms() const { return now_ms_ - clock_ahead_ms_; }
 
   KeyspaceOptions options_;
+  std::atomic<bool> has_hash_prefixes_ = false;  // publishes them to other threads
+  cluster::HashPrefixes hash_prefixes_;
   uint64_t last_stamp_ = 0;  // of any database
   const KeyRef* prepared_ = nullptr;
   UndoLog* undo_log_ = nullptr;

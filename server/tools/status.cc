@@ -114,8 +114,10 @@ void AddFindingsBehindProxyPort(const Connector& connector, const Address& proxy
   if (LookBehindProxyPort(connector, location))
     return Progress().Note("Findings are left out, because they need a data port");
   Connection node(connector, location.addresses.front());
-  if (status::Survey survey; !TakeSurvey(connector, node, survey).IsError())
-    overview.SetFindings(status::FindCauses(survey));
+  status::Survey survey;
+  if (TakeSurvey(connector, node, survey).IsError()) return;
+  overview.SetFindings(status::FindCauses(survey));
+  overview.advice = status::Assess(survey).advice;
 }
 
 Exit ShowStatus(const Connector& connector, const Address& address, Report& report) {

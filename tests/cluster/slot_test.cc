@@ -5,6 +5,8 @@
 #include <random>
 #include <string>
 
+#include "cluster/base/hash_prefixes.h"
+
 namespace tessera::cluster {
 namespace {
 
@@ -32,29 +34,51 @@ TEST(Crc16, AgreesWithItsDefinitionForEveryLength) {
   }
 }
 
-TEST(SlotOf, GivesTheSlotsOfTheWalkthrough) {
-  EXPECT_EQ(SlotOf("k1"), 12706);
-  EXPECT_EQ(SlotOf("k2"), 449);
-  EXPECT_EQ(SlotOf("k3"), 4576);
-  EXPECT_EQ(SlotOf("k4"), 8455);
+TEST(OrdinarySlotOf, GivesTheSlotsOfTheWalkthrough) {
+  EXPECT_EQ(OrdinarySlotOf("k1"), 12706);
+  EXPECT_EQ(OrdinarySlotOf("k2"), 449);
+  EXPECT_EQ(OrdinarySlotOf("k3"), 4576);
+  EXPECT_EQ(OrdinarySlotOf("k4"), 8455);
 }
 
-TEST(SlotOf, HashesOnlyTheHashTag) {
-  EXPECT_EQ(SlotOf("{user1000}.following"), SlotOf("user1000"));
-  EXPECT_EQ(SlotOf("{user1000}.following"), SlotOf("{user1000}.followers"));
-  EXPECT_EQ(SlotOf("a{b}c{d}"), SlotOf("b"));          // the first tag counts
-  EXPECT_EQ(SlotOf("foo{{bar}}zap"), SlotOf("{bar"));  // to the first closing brace
+TEST(OrdinarySlotOf, HashesOnlyTheHashTag) {
+  EXPECT_EQ(OrdinarySlotOf("{user1000}.following"), OrdinarySlotOf("user1000"));
+  EXPECT_EQ(OrdinarySlotOf("{user1000}.following"), OrdinarySlotOf("{user1000}.followers"));
+  EXPECT_EQ(OrdinarySlotOf("a{b}c{d}"), OrdinarySlotOf("b"));          // the first tag counts
+  EXPECT_EQ(OrdinarySlotOf("foo{{bar}}zap"), OrdinarySlotOf("{bar"));  // to the first closing brace
 }
 
-TEST(SlotOf, HashesTheWholeKeyWhenTheTagIsEmptyOrOpen) {
+TEST(OrdinarySlotOf, HashesTheWholeKeyWhenTheTagIsEmptyOrOpen) {
   for (std::string key : {"foo{}{bar}", "{}", "{", "}", "a{b", "a}b{", "{}x"})
-    EXPECT_EQ(SlotOf(key), Crc16(key) & 16383) << key;
+    EXPECT_EQ(OrdinarySlotOf(key), Crc16(key) & 16383) << key;
 }
 
-TEST(SlotOf, TakesBinaryAndEmptyKeys) {
-  EXPECT_EQ(SlotOf(""), 0);
+TEST(HashPrefixes, HashTheShortestMatchUnlessTheKeyHasATag) {
+  const HashPrefixes prefixes = HashPrefixes::Parse("wp:*: bull:*: wp: */x").value_or(HashPrefixes());
+  const std::pair<std::string_view, std::string_view> cases[] = {{"bull:mail:1:lock", "bull:mail:"},
+                                                                 {"bull:mail:", "bull:mail:"},
+                                                                 {"bull::1", "bull::"},
+                                                                 {"bull:mail", "bull:mail"},
+                                                                 {"bull:", "bull:"},
+                                                                 {"wp:posts:1", "wp:"},
+                                                                 {"wp:{a}", "a"},
+                                                                 {"wp:{}", "wp:"},
+                                                                 {"a/xy", "a/x"},
+                                                                 {"a/b/xy", "a/b/xy"},
+                                                                 {"", ""}};
+  for (const auto& [key, hashed] : cases) EXPECT_EQ(prefixes.SlotOf(key), OrdinarySlotOf(hashed)) << key;
+}
+
+TEST(HashPrefixes, IgnoreOrderAndRefuseGlobs) {
+  EXPECT_TRUE(HashPrefixes::Parse(" b:  a: b:") == HashPrefixes::Parse("a: b:"));
+  for (const char* text : {"*", "a:*", "a**:", "{a}", "a:,b:", "a?", "a: # comment", "a\n"})
+    EXPECT_FALSE(HashPrefixes::Parse(text)) << text;
+}
+
+TEST(OrdinarySlotOf, TakesBinaryAndEmptyKeys) {
+  EXPECT_EQ(OrdinarySlotOf(""), 0);
   std::string key("\0{\xff}", 4);
-  EXPECT_EQ(SlotOf(key), SlotOf("\xff"));
+  EXPECT_EQ(OrdinarySlotOf(key), OrdinarySlotOf("\xff"));
 }
 
 }  // namespace

@@ -65,7 +65,7 @@ class Node {
   explicit Node(char self)
       : server({.cluster = true,
                 .hash_seed = 1,
-                .slot_of = [](std::string_view key) { return cluster::SlotOf(key); },
+                .slot_of = [](std::string_view key) { return cluster::OrdinarySlotOf(key); },
                 .arena_bytes_max = size_t{1} << 30}) {
     config::Config& config = server.options.mutable_config();
     config.cluster_enabled = true;

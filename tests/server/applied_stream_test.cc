@@ -144,7 +144,7 @@ TEST_P(TrimSlots, EmptiesWhatAPrimaryHasGivenAway) {
   CommandFixture server({.databases = 1,
                          .cluster = GetParam(),
                          .hash_seed = 1,
-                         .slot_of = cluster::SlotOf,
+                         .slot_of = cluster::OrdinarySlotOf,
                          .arena_bytes_max = size_t{1} << 30});
   AppliedStream applied(server.keyspace, server.services.dispatcher, server.services.stats, server.stream);
   Session primary{77, SessionKind::kPrimary};

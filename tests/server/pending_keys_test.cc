@@ -10,20 +10,23 @@ namespace tessera {
 namespace {
 
 TEST(PendingKeys, ASettledKeyDoesNotWait) {
-  PendingKeys keys;
+  const cluster::HashPrefixes none;
+  PendingKeys keys(none);
   keys.Add("changed", 5, 0);
   EXPECT_EQ(keys.PositionOf("changed", 4), 5U);
   EXPECT_EQ(keys.PositionOf("other", 4), 0U);
 }
 
 TEST(PendingKeys, ASettledKeyDoesNotWaitBesideManyPendingOnes) {
-  PendingKeys keys;
+  const cluster::HashPrefixes none;
+  PendingKeys keys(none);
   for (int i = 0; i < 65'000; ++i) keys.Add(std::to_string(i), 5, 4);
   for (int i = 0; i < 1000; ++i) ASSERT_EQ(keys.PositionOf("settled" + std::to_string(i), 4), 0U);
 }
 
 TEST(PendingKeys, MemoryIsLimitedAndReturnsAtTheCommit) {
-  PendingKeys keys;
+  const cluster::HashPrefixes none;
+  PendingKeys keys(none);
   for (int i = 0; i < 200'000; ++i) keys.Add(std::to_string(i), 5, 4);
   for (int i = 0; i < 200'000; ++i) ASSERT_EQ(keys.PositionOf(std::to_string(i), 4), 5U);
   EXPECT_LE(keys.overflow_bytes(), 4U << 20);
@@ -32,8 +35,9 @@ TEST(PendingKeys, MemoryIsLimitedAndReturnsAtTheCommit) {
 }
 
 TEST(PendingKeys, AChangeOfASlotConcernsOnlyItsKeys) {
-  PendingKeys keys;
-  keys.AddSlot(cluster::SlotOf("b"), 5);
+  const cluster::HashPrefixes none;
+  PendingKeys keys(none);
+  keys.AddSlot(cluster::OrdinarySlotOf("b"), 5);
   EXPECT_EQ(keys.PositionOf("{b}key", 4), 5U);
   EXPECT_EQ(keys.PositionOf("other", 4), 0U);
 }
@@ -41,7 +45,8 @@ TEST(PendingKeys, AChangeOfASlotConcernsOnlyItsKeys) {
 // The larger batches overflow the buckets, and the list of recent changes.
 TEST(PendingKeys, NoPendingChangeIsMissed) {
   std::mt19937 random(1);
-  PendingKeys keys;
+  const cluster::HashPrefixes none;
+  PendingKeys keys(none);
   std::map<std::string, StreamPosition> last_change;
   StreamPosition committed = 0;
   for (StreamPosition batch = 1; batch <= 30; ++batch) {

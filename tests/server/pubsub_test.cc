@@ -79,8 +79,7 @@ TEST(PubSub, TakesShardChannelsOfLostSlotsFromTheirListeners) {
   PubSubServer server;
   server.Do(server.listener, "SSUBSCRIBE a");
   server.Do(server.listener, "SSUBSCRIBE b");
-  const uint16_t lost = cluster::SlotOf("a");
-  server.pubsub.DropShardChannels([lost](uint16_t slot) { return slot != lost; });
+  server.pubsub.DropShardChannels([](std::string_view channel) { return channel != "a"; });
   EXPECT_EQ(Drain(server.listener), "*3\r\n$12\r\nsunsubscribe\r\n$1\r\na\r\n:1\r\n");
   EXPECT_EQ(server("SPUBLISH a x"), ":0");
   EXPECT_EQ(server("SPUBLISH b x"), ":1");

@@ -63,15 +63,15 @@ TEST(Tracking, CountsKeysAndReaders) {
 
 TEST(Tracking, TellsOnceOfManyKeysThatGoTogether) {
   store::KeyspaceOptions options{.cluster = true, .hash_seed = 1, .arena_bytes_max = size_t{1} << 30};
-  options.slot_of = cluster::SlotOf;
+  options.slot_of = cluster::OrdinarySlotOf;
   TrackingServer server(options);
   server("SET {s}a 1");
   server("SET {s}b 1");
   server(server.reader, "CLIENT TRACKING ON");
   server(server.reader, "MGET {s}a {s}b");
-  server.keyspace.db(0).DropSlot(cluster::SlotOf("other"));
+  server.keyspace.db(0).DropSlot(cluster::OrdinarySlotOf("other"));
   EXPECT_EQ(Drain(server.reader), "");
-  server.keyspace.db(0).DropSlot(cluster::SlotOf("s"));
+  server.keyspace.db(0).DropSlot(cluster::OrdinarySlotOf("s"));
   EXPECT_EQ(Drain(server.reader), kAllInvalid);
   server.keyspace.FlushAll();
   EXPECT_EQ(Drain(server.reader), "") << "nothing was read since";

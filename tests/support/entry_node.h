@@ -118,7 +118,7 @@ class EntryNodeTest : public testing::Test, private SessionLink {
   }
   std::string Output() { return session_.out.TakeAll(); }
 
-  CommandFixture server{{.cluster = true, .slot_of = cluster::SlotOf, .arena_bytes_max = size_t{1} << 30}};
+  CommandFixture server{{.cluster = true, .slot_of = cluster::OrdinarySlotOf, .arena_bytes_max = size_t{1} << 30}};
   ScriptedShard first{'a'}, second{'b'};
   std::optional<Client> client;
 

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "cluster/saving/held_effects.h"
 #include "protocol/args.h"
 #include "protocol/request_writer.h"
@@ -288,7 +287,9 @@ void SlotExports::OnCommand(int db, std::span<const std::string_view> command) {
       End(*job, State::kFailed, fmt::format("{} changed all slots at once", command[0]));
       continue;
     }
-    const auto leaves = [&](const RequestKey& key) { return job->record->slots.test(cluster::SlotOf(key.name)); };
+    const auto leaves = [&](const RequestKey& key) {
+      return job->record->slots.test(services_.keyspace.SlotOf(key.name));
+    };
     if (std::ranges::none_of(keys, leaves)) continue;
     if (!std::ranges::all_of(keys, leaves)) {
       End(*job, State::kFailed, fmt::format("{} changed keys both in migrating slots and in other slots", command[0]));

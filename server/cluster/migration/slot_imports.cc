@@ -8,7 +8,6 @@
 #include <cassert>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "cluster/start.h"
 #include "protocol/args.h"
 #include "protocol/request_writer.h"
@@ -279,7 +278,7 @@ std::string SlotImports::Admit(const Session& source, const CommandRow& row, std
   const RequestKeys& keys = request_keys_.Find(row, argv);
   if (keys.empty()) return "ERR an import may change only keys of its slots";
   for (const RequestKey& key : keys)
-    if (const cluster::Slot slot = cluster::SlotOf(key.name); !job->record->slots[slot])
+    if (const cluster::Slot slot = services_.keyspace.SlotOf(key.name); !job->record->slots[slot])
       return fmt::format("ERR slot {} is not part of the import", slot);
   return {};
 }

@@ -18,6 +18,9 @@ Error ReplyFor(const cluster::Core& core, const Route& route, const Session& ses
       break;
     case Route::Kind::kMoved:
       return {ErrorCode::kNotServedHere, redirection("MOVED")};
+    case Route::Kind::kMovedByPrefix:
+      // After MOVED, a cluster client would reload the slot map, and send the request to the same node again.
+      return {ErrorCode::kNotServedHere, redirection(session.is_forwarded() ? "MOVED" : "ASK")};
     case Route::Kind::kAsk:
       return {ErrorCode::kKeyIsMoving, redirection("ASK")};
     case Route::Kind::kCrossSlot:

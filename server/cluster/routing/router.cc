@@ -84,7 +84,15 @@ Route Router::RouteOf(const Footprint& footprint, const Sender& sender) const {
     if (key.slot != keys->slot) return {Route::Kind::kCrossSlot};
     if (key.kind != Footprint::Key::Kind::kShardChannel) AddKey(key, *keys);
   }
-  return keys ? Judge(footprint, *keys, sender) : Route();
+  Route route = keys ? Judge(footprint, *keys, sender) : Route();
+  const auto is_by_prefix = [this](const Footprint::Key& key) { return HasSlotByPrefix(key.name, key.slot); };
+  if (route.kind == Route::Kind::kMoved && std::ranges::any_of(footprint.keys, is_by_prefix))
+    route.kind = Route::Kind::kMovedByPrefix;
+  return route;
+}
+
+bool Router::HasSlotByPrefix(std::string_view key, cluster::Slot slot) const {
+  return !services_.keyspace.hash_prefixes().empty() && slot != cluster::OrdinarySlotOf(key);
 }
 
 bool Router::ServesAnyRead(cluster::Slot slot, bool after_readonly) const {
@@ -106,13 +114,13 @@ void Router::AddKey(const Footprint::Key& key, SlotKeys& keys) const {
 
 Route Router::RouteOfWaiting(const Session& session, const CommandRow& row, std::string_view key) const {
   if (!core_->ok()) return {Route::Kind::kClusterDown};
-  const cluster::Slot slot = cluster::SlotOf(key);
+  const cluster::Slot slot = services_.keyspace.SlotOf(key);
   const cluster::NodeView* owner = core_->OwnerOf(slot);
   if (owner == nullptr) return {Route::Kind::kSlotUnassigned};
   const cluster::NodeView& me = core_->me();
   if (owner->id == me.id || (!me.is(cluster::kReplica) && core_->ImportingFrom(slot) != nullptr)) return {};
   if (session.readonly && !row.has(kWrite) && me.is(cluster::kReplica) && me.primary == owner->id) return {};
-  return {Route::Kind::kMoved, slot, owner};
+  return {HasSlotByPrefix(key, slot) ? Route::Kind::kMovedByPrefix : Route::Kind::kMoved, slot, owner};
 }
 
 Route Router::Judge(const Footprint& footprint, const SlotKeys& keys, const Sender& sender) const {

@@ -44,6 +44,7 @@ class Router {
   Route RouteSlowly(Session& session, const CommandRow& row, Argv argv);
   // For a forwarded request with keys of several slots.
   bool ServesAllSlotsOf(const Footprint& footprint);
+  bool HasSlotByPrefix(std::string_view key, cluster::Slot slot) const;
   void AddKey(const Footprint::Key& key, SlotKeys& keys) const;
   Route Judge(const Footprint& footprint, const SlotKeys& keys, const Sender& sender) const;
 

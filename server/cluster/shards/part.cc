@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "cluster/base/slot.h"
 #include "cluster/core.h"
 #include "protocol/args.h"
 #include "protocol/glob.h"
@@ -27,7 +26,8 @@ std::string_view ShardPart::Refusal() const {
 
 bool ShardPart::Includes(std::string_view key) const {
   const auto allows = [key](const std::string& glob) { return glob == "*" || protocol::GlobMatch(glob, key); };
-  return slots()[cluster::SlotOf(key)] && std::ranges::any_of(state_->envelope.patterns, allows);
+  return slots()[state_->shards.core().hash_prefixes().SlotOf(key)] &&
+         std::ranges::any_of(state_->envelope.patterns, allows);
 }
 
 bool ShardPart::BeginReply(protocol::ReplyWriter& reply, size_t results) const {

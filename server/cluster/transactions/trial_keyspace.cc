@@ -135,7 +135,7 @@ void TrialKeyspace::OnEvent(int db, char event_class, std::string_view event, st
   if (is_repeating_ || event_class == 'm') return;  // a miss would make a read write to its shard
   std::vector<std::string_view> words = {{&event_class, 1}, event, key};
   words.insert(words.end(), fields.begin(), fields.end());
-  AppendItem(outcome_.events.emplace_back(cluster::SlotOf(key), "").second, Item::kEvent, db, words);
+  AppendItem(outcome_.events.emplace_back(services_.keyspace.SlotOf(key), "").second, Item::kEvent, db, words);
 }
 
 // The owner applies the effects at the same time of day, so there the same keys and elements have expired.

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 
-#include "cluster/base/slot.h"
 #include "protocol/raw_reply.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
@@ -208,7 +207,7 @@ void ScanKeys(CommandContext& ctx) {
   store::Database& db = ctx.keyspace.db(static_cast<int>(index));
   std::vector<std::string> keys;
   const store::EntryVisitor add = [&](store::EntryRef entry) {
-    if (ready[cluster::SlotOf(entry.key())]) keys.emplace_back(entry.key());
+    if (ready[ctx.services.keyspace.SlotOf(entry.key())]) keys.emplace_back(entry.key());
   };
   if (db.size() == 0 || (!ctx.keyspace.cluster() && (cursor = db.Scan(*cursor, kKeysPerCall, add)) == 0u))
     slot = cluster::kSlotCount;

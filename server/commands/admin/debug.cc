@@ -9,7 +9,6 @@
 #include <ctime>
 #include <type_traits>
 
-#include "cluster/base/slot.h"
 #include "protocol/glob.h"
 #include "server/cluster/bus/bus.h"
 #include "server/cluster/cluster_shell.h"
@@ -131,7 +130,8 @@ void DebugPopulate(CommandContext& ctx) {
     const std::string key = fmt::format("{}:{}", prefix, i);
     if (ctx.db().Peek(key)) continue;
     // On proxy-port, each shard creates its own keys.
-    if (ctx.session.is_forwarded() && !ctx.services.cluster->core().me().slots[cluster::SlotOf(key)]) continue;
+    if (ctx.session.is_forwarded() && !ctx.services.cluster->core().me().slots[ctx.services.keyspace.SlotOf(key)])
+      continue;
     std::string value = fmt::format("value:{}", i);
     if (*size > 0) value.resize(static_cast<size_t>(*size), '\0');
     if (!ctx.db().SetString(key, value, store::Expiry::None())) return ctx.reply.Error("ERR out of memory");

@@ -274,6 +274,7 @@ void ReplConf(CommandContext& ctx) {
       side().understands_psync2 |= EqualsIgnoreCase(value, "psync2");
       side().knows_slot_marks |= EqualsIgnoreCase(value, kSlotMarksCapability);
       side().is_follower |= value == copy::kFollowerCapability;
+      side().knows_hash_prefixes |= value == copy::kHashPrefixesCapability;
       side().features.AddCapability(value);
       if (const std::optional<int64_t> databases = DatabasesIn(value)) {
         side().databases = databases;
@@ -325,6 +326,11 @@ void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::
     return ctx.reply.Error("NOMASTERLINK this node has restarted, and a replica may have more data");
   if (ctx.services.group != nullptr && !ctx.services.group->accepts_replicas())
     return ctx.reply.Error("NOMASTERLINK this node does not hold the data of its failover group");
+  // An older backup or copy would leave out the keys that it takes for another shard's. `redis-cli --rdb` uses SYNC.
+  const Session::ReplicaSide* side = ctx.session.replica.get();
+  const bool is_tool = side != nullptr && !id.empty() && (side->only_image || side->is_follower);
+  if (is_tool && !side->knows_hash_prefixes && !ctx.services.keyspace.hash_prefixes().empty())
+    return ctx.reply.Error("ERR This cluster has cluster-hash-prefixes: use a tessera-cluster that knows that option");
   if (const std::string refusal = replication.replicas().RefusalOf(ctx.session); !refusal.empty())
     return ctx.reply.Error(refusal);
   replication.replicas().Synchronise(ctx.session, id, offset, data_offset);

@@ -58,16 +58,17 @@ void TrimSlots(CommandContext& ctx) {
     if (!first || !last || *first < 0 || *last >= store::kSlotCount) return ctx.reply.Error(kSyntaxError);
     for (int64_t slot = *first; slot <= *last; ++slot) gone.set(static_cast<size_t>(slot));
   }
-  if (ctx.keyspace.cluster()) {
+  if (ctx.keyspace.cluster() && ctx.keyspace.hash_prefixes().empty()) {
     for (int db = 0; db < ctx.keyspace.database_count(); ++db)
       for (size_t slot = 0; slot < gone.size(); ++slot)
         if (gone[slot]) ctx.keyspace.db(db).DropSlot(static_cast<uint16_t>(slot));
     return ctx.reply.Ok();
   }
-  // A single server may follow a node of a cluster, and has no tables by slot.
+  // A single server may follow a node of a cluster, and has no tables by slot. A node with hash prefixes may
+  // load the AOF of a Redis, which means ordinary slots.
   std::vector<std::string> keys;
   ctx.db().ForEach([&](store::EntryRef entry) {
-    if (gone[cluster::SlotOf(entry.key())]) keys.emplace_back(entry.key());
+    if (gone[cluster::OrdinarySlotOf(entry.key())]) keys.emplace_back(entry.key());
   });
   for (const std::string& key : keys) ctx.db().Erase(key);
   ctx.reply.Ok();

@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "cluster/base/slot.h"
 #include "cluster/core.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
@@ -259,7 +258,7 @@ void Replicas(CommandContext& ctx, ClusterShell& shell) {
   for (const NodeView* replica : replicas) ctx.reply.Bulk(core.NodeLine(*replica, AudienceOf(ctx.session)));
 }
 
-void KeySlot(CommandContext& ctx, ClusterShell&) { ctx.reply.Integer(cluster::SlotOf(ctx.argv[2])); }
+void KeySlot(CommandContext& ctx, ClusterShell&) { ctx.reply.Integer(ctx.services.keyspace.SlotOf(ctx.argv[2])); }
 
 void CountKeysInSlot(CommandContext& ctx, ClusterShell& shell) {
   const auto slot = ParseInt64(ctx.argv[2]);

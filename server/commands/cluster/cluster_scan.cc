@@ -38,7 +38,7 @@ const std::array<Tag, cluster::kSlotCount>& Tags() {
   static const std::array<Tag, cluster::kSlotCount> tags = [] {
     std::array<Tag, cluster::kSlotCount> found = {};
     const auto offer = [&found](Tag tag) {
-      Tag& known = found[cluster::SlotOf(tag.view())];
+      Tag& known = found[cluster::OrdinarySlotOf(tag.view())];
       if (known.length == 0) known = tag;
     };
     for (char a : kDigits) offer({{a}, 1});
@@ -117,7 +117,7 @@ std::optional<Place> ReadPlace(CommandContext& ctx, std::string_view cursor) {
     ctx.reply.Error("ERR Invalid cursor");
     return std::nullopt;
   }
-  Place place = {.slot = cluster::SlotOf(cursor.substr(open + 1, close - open))};
+  Place place = {.slot = cluster::OrdinarySlotOf(cursor.substr(open + 1, close - open))};
   if (cursor.substr(0, open) == NameOfNode(ctx)) place.position = ReadCursor(ctx, position).value_or(0);
   return place;
 }
@@ -130,7 +130,7 @@ void Scan(CommandContext& ctx, ClusterShell& shell) {
   const auto cursor_at = [](int slot, std::string_view node, std::string_view position) {
     return fmt::format("{}-{{{}}}-{}", node, Tags()[static_cast<size_t>(slot)].view(), position);
   };
-  const std::optional<int> only = options.slot ? options.slot : SlotOfPattern(options.pattern);
+  const std::optional<int> only = options.slot ? options.slot : SlotOfPattern(ctx.services.keyspace, options.pattern);
   const auto send_to = [&](int slot) {
     ctx.reply.Array(2);
     ctx.reply.Bulk(cursor_at(slot, kNoNode, "0"));

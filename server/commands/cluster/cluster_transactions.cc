@@ -22,7 +22,6 @@
 
 #include <algorithm>
 
-#include "cluster/base/slot.h"
 #include "server/clients/blocking.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/transactions/admission.h"
@@ -133,7 +132,8 @@ void WaitForKeys(CommandContext& ctx, TransactionShell& shell) {
   std::vector<std::string_view> keys;
   for (size_t i = 7; i + 1 < ctx.argv.size(); i += 2) {
     const std::string_view key = keys.emplace_back(ctx.argv[i]);
-    if (const cluster::Slot slot = cluster::SlotOf(key); !core.me().slots[slot] && core.ImportingFrom(slot) == nullptr)
+    if (const cluster::Slot slot = ctx.services.keyspace.SlotOf(key);
+        !core.me().slots[slot] && core.ImportingFrom(slot) == nullptr)
       return ctx.reply.Integer(1);
     const store::EntryRef entry = ctx.db().Lookup(key, {.touch = store::Touch::kNo});
     if (!CheckReadable(ctx, entry)) return;

@@ -102,7 +102,8 @@ size_t SendMessage(Services& services, Kind kind, std::string_view channel, std:
   const bool sharded = kind == Kind::kShardChannel;
   PubSub& pubsub = services.pubsub;
   const size_t heard = sharded ? pubsub.PublishShard(channel, message) : pubsub.Publish(channel, message);
-  if (sharded) services.key_usage.CountShardMessage(channel, message, heard);
+  if (sharded && !services.key_usage.slots.empty())
+    services.key_usage.CountShardMessage(services.keyspace.SlotOf(channel), channel, message, heard);
   if (!to_other_nodes) return heard;
   services.cluster->BroadcastPublish(sharded, channel, message);
   if (PubSub::Relay* relay = pubsub.relay()) sharded ? relay->Send(kind, channel, message) : relay->OnBroadcast(channel);

@@ -135,7 +135,7 @@ bool AreNeeded(const CommandContext& ctx) {
 
 void Query(CommandContext& ctx) {
   const std::string_view pattern = ctx.argv.size() > 1 ? ctx.argv[1] : "*";
-  AskForKeys(ctx, SlotOfPattern(pattern).value_or(-1), {.pattern = pattern},
+  AskForKeys(ctx, SlotOfPattern(ctx.services.keyspace, pattern).value_or(-1), {.pattern = pattern},
              [command = ctx.row.name](protocol::ReplyWriter& reply, const KeysMerge& keys) {
                if (command == "dbsize") return reply.Integer(keys.count());
                if (command == "keys") return ReplyStrings(reply, keys.names());
@@ -152,7 +152,7 @@ void Scan(CommandContext& ctx, const ScanOptions& options) {
   const auto count_left = [&ctx](int64_t count) {
     return ctx.session.transaction.running != 0 ? std::nullopt : std::optional(count);
   };
-  const std::optional<int> only = SlotOfPattern(options.pattern);
+  const std::optional<int> only = SlotOfPattern(ctx.services.keyspace, options.pattern);
   const auto first = static_cast<uint64_t>(only.value_or(0));
   const uint64_t end = only ? first + 1 : cluster::kSlotCount;
   if (slot < first && own.slots()[first]) cursor = slot = first;

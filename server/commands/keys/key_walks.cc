@@ -114,7 +114,11 @@ class ScanTask final : public OffloadTask {
  public:
   ScanTask(CommandContext& ctx, uint64_t cursor, uint64_t count, std::string_view pattern,
            std::optional<std::string_view> type)
-      : OffloadTask(ctx), db_(ctx.db()), slot_(SlotOfPattern(pattern)), cursor_(cursor), left_(count) {
+      : OffloadTask(ctx),
+        db_(ctx.db()),
+        slot_(SlotOfPattern(ctx.services.keyspace, pattern)),
+        cursor_(cursor),
+        left_(count) {
     reply().Array(2);
     list_.emplace(ctx, reply(), pattern, type);
   }
@@ -142,7 +146,7 @@ class ScanTask final : public OffloadTask {
 }  // namespace
 
 void ReplyWithAllKeys(CommandContext& ctx, std::string_view pattern) {
-  const std::optional<int> slot = SlotOfPattern(pattern);
+  const std::optional<int> slot = SlotOfPattern(ctx.services.keyspace, pattern);
   if (const uint64_t work = kWorkPerKey * CountKeysToWalk(ctx, slot); IsLong(ctx, work))
     return ctx.services.offloads.Run(ctx, work,
                                      [&](Argv) { return std::make_unique<AllKeysTask>(ctx, pattern, slot); });
@@ -157,7 +161,7 @@ void ReplyWithAllKeys(CommandContext& ctx, std::string_view pattern) {
 
 void ReplyWithScannedKeys(CommandContext& ctx, uint64_t cursor, uint64_t count, std::string_view pattern,
                           std::optional<std::string_view> type) {
-  const std::optional<int> slot = SlotOfPattern(pattern);
+  const std::optional<int> slot = SlotOfPattern(ctx.services.keyspace, pattern);
   if (const uint64_t work = kWorkPerKey * std::min(count, CountKeysToWalk(ctx, slot)); IsLong(ctx, work)) {
     const auto make_task = [&](Argv) { return std::make_unique<ScanTask>(ctx, cursor, count, pattern, type); };
     return ctx.services.offloads.Run(ctx, work, make_task);

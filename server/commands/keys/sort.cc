@@ -66,7 +66,8 @@ bool MayReadEveryKey(CommandContext& ctx) {
 bool HasEveryKey(CommandContext& ctx) { return !ctx.services.keyspace.cluster() || ctx.trial != nullptr; }
 
 bool HasKeysOf(CommandContext& ctx, std::string_view pattern) {
-  return HasEveryKey(ctx) || pattern == "#" || SlotOfPattern(pattern) == cluster::SlotOf(ctx.argv[1]);
+  return HasEveryKey(ctx) || pattern == "#" ||
+         SlotOfPattern(ctx.services.keyspace, pattern) == ctx.services.keyspace.SlotOf(ctx.argv[1]);
 }
 
 // While a slot migrates key by key, a key that is missing here may be on the other node.
@@ -75,7 +76,7 @@ bool RefuseIfKeysAreSplit(CommandContext& ctx, const Request& request) {
   const auto names_keys = [](std::string_view pattern) { return pattern.find('*') != std::string_view::npos; };
   if ((!request.by || request.as_it_is) && std::ranges::none_of(request.get, names_keys)) return false;
   const cluster::Core& core = ctx.services.cluster->core();
-  const cluster::Slot slot = cluster::SlotOf(ctx.argv[1]);
+  const cluster::Slot slot = ctx.services.keyspace.SlotOf(ctx.argv[1]);
   if (core.MigratingTo(slot) == nullptr && core.ImportingFrom(slot) == nullptr) return false;
   ctx.reply.Error(ReplyFor(core, {Route::Kind::kKeysAreSplit}, ctx.session).text());
   return true;

@@ -9,10 +9,29 @@
 #include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/proxy/proxy.h"
+#include "server/records/activity_log.h"
 #include "server/records/slowlog.h"
 #include "server/records/stats.h"
 
 namespace tessera::proxy::cross_slot {
+namespace {
+
+// The beginning that the first keys have in common.
+std::string_view SharedBeginningOfKeys(const Plan& plan) {
+  constexpr int kKeysMax = 64;
+  std::string_view shared;
+  int keys = 0;
+  for (const auto& [key, copy] : plan.copies) {
+    if (key.name.empty()) continue;  // a placeholder for an optional key
+    if (!plan.prefixes.TagOf(key.name).empty()) return {};
+    if (keys == 0) shared = key.name;
+    shared = {shared.begin(), std::ranges::mismatch(shared, key.name).in1};
+    if (++keys == kKeysMax) break;
+  }
+  return keys > 1 ? shared : std::string_view();
+}
+
+}  // namespace
 
 void CountCommands(Client& client, const Plan& plan, size_t shards, bool is_exec) {
   using Failure = CommandContext::Failure;
@@ -20,6 +39,8 @@ void CountCommands(Client& client, const Plan& plan, size_t shards, bool is_exec
   ++services.stats.cross_slot_commands;
   services.stats.cross_shard_commands += shards > 1;
   if (!plan.uses_copies) return;
+  if (plan.has_script && shards > 1 && !plan.uses_all_slots)
+    services.activity.script_prefix.Add(SharedBeginningOfKeys(plan), client.proxy().loop().now().mono_ms());
   // The owners track the keys for the client, so this node must not.
   transactions::DetachedSession detached(client.session());
   Session& session = detached.session;

@@ -24,12 +24,12 @@ using transactions::AppendItem;
 using transactions::Item;
 
 // Nothing if its keys are in several slots.
-std::optional<int> OnlySlotOf(const CommandTable& commands, Argv command) {
+std::optional<int> OnlySlotOf(const CommandTable& commands, const store::Keyspace& keyspace, Argv command) {
   const CommandRow& row = *commands.FindInLog(command).row;
   if (PatternsOf(row, command)) return std::nullopt;
   int slot = kAnyShard;
   for (const RequestKey& key : RequestKeys(row, command)) {
-    const int own = cluster::SlotOf(key.name);
+    const int own = keyspace.SlotOf(key.name);
     if (const int other = std::exchange(slot, own); other != kAnyShard && other != own) return std::nullopt;
   }
   return slot;
@@ -211,7 +211,7 @@ bool Copies::ExecuteByOwnersClocks(CommandContext& ctx) {
 }
 
 std::string& Copies::EffectsFor(std::string_view key) {
-  return command_->effects.emplace_back(cluster::SlotOf(key), "").second;
+  return command_->effects.emplace_back(services_.keyspace.SlotOf(key), "").second;
 }
 
 void Copies::AddEffects(CommandContext& ctx, bool as_values) {
@@ -221,7 +221,7 @@ void Copies::AddEffects(CommandContext& ctx, bool as_values) {
     if (const auto copy = plan_->copies.find(key); copy != plan_->copies.end()) copy->second.digest = 0;
   for (const auto& [db, argv] : outcome_.propagated) {
     const Words command(argv.begin(), argv.end());
-    if (const std::optional<int> slot = OnlySlotOf(services_.commands, command)) {
+    if (const std::optional<int> slot = OnlySlotOf(services_.commands, services_.keyspace, command)) {
       AppendItem(effects.emplace_back(*slot, "").second, Item::kEffect, db, command);
     } else if (!AddMove(ctx, command)) {
       as_values = true;

@@ -91,7 +91,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   std::vector<std::string> GuessNextKeys(const Key& latest) const;
   void FetchKeysOfPatterns(const CommandContext& ctx);
   bool Stays(const Key& key) const;
-  bool IsOfThisNode(const Key& key) { return shards_->Of(cluster::SlotOf(key.name)).node->is_local; }
+  bool IsOfThisNode(const Key& key) { return shards_->Of(services_.keyspace.SlotOf(key.name)).node->is_local; }
   bool NeedsOwnersOrder(const CommandRow& row) const;
   // Whether the owner must run a command that has only this key.
   bool NeedsPreview(CommandContext& ctx, const Key& key);
@@ -117,7 +117,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   void AddCreatedKeys(int db, std::string_view array, std::vector<std::string>& names) const;
 
   // ---- shards whose clocks differ
-  int64_t TimeOf(const Key& key) { return shards_->Of(cluster::SlotOf(key.name)).now_ms; }
+  int64_t TimeOf(const Key& key) { return shards_->Of(services_.keyspace.SlotOf(key.name)).now_ms; }
   // Returns true if it has converted an expiry time between two clocks, so that the command cannot be repeated as it
   // is.
   bool ExecuteByOwnersClocks(CommandContext& ctx);

@@ -77,8 +77,8 @@ class Driver final : public Operation {
   int databases() const { return services_.keyspace.database_count(); }
 
   void SetPlan(std::vector<QueuedCommand> commands) {
-    plan_.emplace(proxy_.rules(), client_.session().db, databases(), services_.options.debug.cross_slot_small_bytes,
-                  std::move(commands));
+    plan_.emplace(proxy_.rules(), proxy_.hash_prefixes(), client_.session().db, databases(),
+                  services_.options.debug.cross_slot_small_bytes, std::move(commands));
     for (Command& command : plan_->commands)
       if (command.is_script() && client_.session().tracking == nullptr)
         command.guesses = proxy_.script_history().GuessesFor(command.argv);
@@ -409,16 +409,17 @@ class Driver final : public Operation {
     if (in_clients_order_) SetPlan({*std::exchange(in_clients_order_, std::nullopt)});
     if (!wait.argv.empty()) SetPlan({{plan_->commands[0].row, std::move(wait.argv)}});
     CountMemory();
-    Send(WaitsForKeys(plan_->commands[0], wait, *deadline_us_, shards_), [this](std::span<Part> answered) {
-      Enter(State::kBetweenAttempts, {State::kBlocked});
-      asked_.clear();
-      ResetTimeout();
-      if (const std::optional<std::string_view> key = FirstPushedKey(answered)) TryFirst(*key);
-      if (!HasStoppedWaiting()) return Attempt();
-      const auto has_claim = [](const Part& part) { return part.reply == kYes || part.reply.starts_with("*2"); };
-      if (std::ranges::any_of(answered, has_claim)) client_.queue().SendToAll(Directive::kAbandon);
-      EndWaiting();
-    });
+    Send(WaitsForKeys(plan_->prefixes, plan_->commands[0], wait, *deadline_us_, shards_),
+         [this](std::span<Part> answered) {
+           Enter(State::kBetweenAttempts, {State::kBlocked});
+           asked_.clear();
+           ResetTimeout();
+           if (const std::optional<std::string_view> key = FirstPushedKey(answered)) TryFirst(*key);
+           if (!HasStoppedWaiting()) return Attempt();
+           const auto has_claim = [](const Part& part) { return part.reply == kYes || part.reply.starts_with("*2"); };
+           if (std::ranges::any_of(answered, has_claim)) client_.queue().SendToAll(Directive::kAbandon);
+           EndWaiting();
+         });
   }
 
   void TryFirst(std::string_view key) {

@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <map>
 
-#include "cluster/base/slot.h"
 #include "protocol/request_writer.h"
 
 namespace tessera::proxy::cross_slot {
 
-std::vector<Part> WaitsForKeys(const Command& command, const Wait& wait, int64_t deadline_us, Shards& shards) {
+std::vector<Part> WaitsForKeys(const cluster::HashPrefixes& prefixes, const Command& command, const Wait& wait,
+                               int64_t deadline_us, Shards& shards) {
   // XREADGROUP CLAIM also returns entries because time has passed.
   constexpr int64_t kClaimEveryMs = 100;
   int64_t wait_ms = deadline_us == 0 ? 0 : std::max<int64_t>(deadline_us - MonotonicUs(), 0) / 1000 + 1;
@@ -22,7 +22,7 @@ std::vector<Part> WaitsForKeys(const Command& command, const Wait& wait, int64_t
   const std::string group = name ? fmt::format(">{}", *name) : "";
   std::map<const Shard*, Words> requests;
   for (const auto& [key, last_id] : wait.keys) {
-    Words& request = requests[&shards.Of(cluster::SlotOf(key))];
+    Words& request = requests[&shards.Of(prefixes.SlotOf(key))];
     if (request.empty()) request = {"CLUSTER", "TXN", "WAIT", timeout, type, size, group};
     request.insert(request.end(), {key, last_id});
   }

@@ -12,6 +12,7 @@
 namespace tessera::proxy::cross_slot {
 
 // `deadline_us` is monotonic, and 0 means never.
-std::vector<Part> WaitsForKeys(const Command& command, const Wait& wait, int64_t deadline_us, Shards& shards);
+std::vector<Part> WaitsForKeys(const cluster::HashPrefixes& prefixes, const Command& command, const Wait& wait,
+                               int64_t deadline_us, Shards& shards);
 
 }  // namespace tessera::proxy::cross_slot

@@ -13,7 +13,7 @@ std::optional<Patterns> PatternsOf(const CommandRow& row, Argv argv) {
     if (prefix == pattern) continue;
     const size_t open = prefix.find('{'), close = prefix.find('}', open);
     if (close != std::string_view::npos && close != open + 1)
-      patterns->slots.push_back(cluster::SlotOf(prefix));
+      patterns->slots.push_back(cluster::OrdinarySlotOf(prefix));
     else
       patterns->match_any_slot = true;
   }

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "cluster/base/slot.h"
 #include "server/cluster/database_swap.h"
 #include "server/proxy/cross_slot/cross_slot.h"
 #include "server/proxy/cross_slot/patterns.h"
@@ -13,7 +12,7 @@ namespace tessera::proxy::cross_slot {
 namespace {
 
 // One piece for each stream, so that the replies keep their order.
-void SplitStreamRead(Command& command) {
+void SplitStreamRead(const cluster::HashPrefixes& prefixes, Command& command) {
   std::vector<KeyPosition> keys;
   FindRoutedKeys(*command.row, command.argv, keys);
   command.merge = JoinAggregates;
@@ -21,7 +20,7 @@ void SplitStreamRead(Command& command) {
     const auto at = static_cast<size_t>(key.index);
     Words argv(command.argv.begin(), command.argv.begin() + keys[0].index);
     argv.insert(argv.end(), {command.argv[at], command.argv[std::min(at + keys.size(), command.argv.size() - 1)]});
-    command.pieces.push_back({cluster::SlotOf(command.argv[at]), std::move(argv)});
+    command.pieces.push_back({prefixes.SlotOf(command.argv[at]), std::move(argv)});
   }
 }
 
@@ -54,13 +53,14 @@ void AppendReplies(std::string_view bytes, Words& replies) {
     replies.push_back(bytes.substr(0, protocol::ReplyScanner().Scan(bytes)));
 }
 
-Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
-    : small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
+Plan::Plan(const Rules& rules, const cluster::HashPrefixes& hash_prefixes, int db, int databases,
+           uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
+    : prefixes(hash_prefixes), small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
   commands.reserve(queued_.size());
   FollowSelect(queued_, db, databases, [&](const QueuedCommand& next, int selected) {
     const auto& [row, argv] = next;
     Command& command = commands.emplace_back(Command{row, selected, {argv.begin(), argv.end()}});
-    for (const RequestKey& key : command.keys(databases)) command.slots.push_back(cluster::SlotOf(key.name));
+    for (const RequestKey& key : command.keys(databases)) command.slots.push_back(prefixes.SlotOf(key.name));
     const bool only_sorts = row->across.needs == Needs::kSortPatterns && command.slots.size() == 1;
     if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
       command.has_patterns = true;
@@ -110,14 +110,14 @@ void Plan::Divide(const Rule& rule, Command& command) {
   } else if (command.slots.size() == 1) {
     command.pieces.push_back({command.slots[0], command.argv});
   } else if (CanSplit(command.argv, row.across.splitting)) {
-    Split split = SplitBySlot(command.argv, row.across.splitting);
+    Split split = SplitBySlot(prefixes, command.argv, row.across.splitting);
     for (auto& [slot, argv] : split.pieces) command.pieces.push_back({slot, std::move(argv)});
     command.piece_of_key = std::move(split.piece_of_key);
     command.merge = MergeFor(row.across.merging);
     command.on_copies = row.across.is_all_or_nothing;
   } else {
     command.on_copies = true;
-    if (row.group == Group::kStream && NeedOf(row, command.argv).runs_twice) SplitStreamRead(command);
+    if (row.group == Group::kStream && NeedOf(row, command.argv).runs_twice) SplitStreamRead(prefixes, command);
   }
 }
 
@@ -130,7 +130,7 @@ void Plan::ChooseCopies() {
       command->on_copies |= row.is_forwarded_as(Forwarding::kFlush) && (!copies.empty() || whole_slots.any());
       for (const RequestKey& key : command->keys(databases_))
         command->on_copies |=
-            copies.contains({key.db, std::string(key.name)}) || whole_slots[cluster::SlotOf(key.name)];
+            copies.contains({key.db, std::string(key.name)}) || whole_slots[prefixes.SlotOf(key.name)];
     }
     if (!command->on_copies) continue;
     const Need need = NeedOf(row, command->argv);

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "server/proxy/cross_slot/key_guesses.h"
 #include "server/proxy/cross_slot/needs.h"
 #include "server/proxy/rules.h"
@@ -78,7 +79,8 @@ struct Question {
 class Plan {
  public:
   // An EXEC with conditions is the first of the commands.
-  Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued);
+  Plan(const Rules& rules, const cluster::HashPrefixes& hash_prefixes, int db, int databases, uint64_t small_bytes_max,
+       std::vector<QueuedCommand> queued);
   Plan(const Plan&) = delete;
 
   // The copies would come from the wrong database.
@@ -89,6 +91,7 @@ class Plan {
   void StopGuessing();
   static void WriteReply(const Command& command, protocol::OutputBuffer& out, protocol::ReplyWriter& writer);
 
+  const cluster::HashPrefixes& prefixes;
   std::vector<Command> commands;
   std::map<Key, Copy> copies;
   std::shared_ptr<Draws> draws;      // with a script

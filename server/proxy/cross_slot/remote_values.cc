@@ -30,7 +30,7 @@ std::vector<Question> Copies::Await(std::vector<Question> questions) {
 
 // While a slot migrates key by key, all its keys must be on one node. So each must be where the first one is.
 Question Copies::QuestionAbout(const Key& key) {
-  Question question = {cluster::SlotOf(key.name)};
+  Question question = {services_.keyspace.SlotOf(key.name)};
   if (const auto first = first_keys_.find(question.slot); first != first_keys_.end())
     AppendItem(question.items, Item::kKey, first->second->db, {first->second->name});
   return question;
@@ -45,7 +45,7 @@ void Copies::LoadCopy(std::string_view items) {
 }
 
 void Copies::Receive(const Key& key, Copy& copy, std::string_view reply, Copy::State state) {
-  if (plan_->may_need_other_keys) first_keys_.try_emplace(cluster::SlotOf(key.name), &key);
+  if (plan_->may_need_other_keys) first_keys_.try_emplace(services_.keyspace.SlotOf(key.name), &key);
   if (flushed_.contains(key.db)) {
     copy.state = Copy::State::kWhole;
     DeleteFromOverlay(key);
@@ -110,7 +110,7 @@ void Copies::Fetch(const std::set<Key>& keys, Use use) {
 }
 
 void Copies::OnFirstUse(const Key& key, Copy& copy) {
-  if (std::exchange(copy.is_guess, false)) InsertSorted(plan_->slots, cluster::SlotOf(key.name));
+  if (std::exchange(copy.is_guess, false)) InsertSorted(plan_->slots, services_.keyspace.SlotOf(key.name));
   if (undeclared_keys_.size() < KeyGuesses::kKeysMax && key.name.size() <= KeyGuesses::kKeyBytesMax)
     undeclared_keys_.push_back(key.name);
 }
@@ -181,7 +181,7 @@ bool Copies::HasOwnersOrder(CommandContext& ctx, const Key& key, Copy& copy) {
 
 void Copies::DeleteFromOverlay(const Key& key) {
   if (!plan_->MayUsePreviews()) return;
-  const int slot = cluster::SlotOf(key.name);
+  const int slot = services_.keyspace.SlotOf(key.name);
   changes_[slot].push_back({&deletions_, deletions_.effects.size()});
   AppendItem(deletions_.effects.emplace_back(slot, "").second, Item::kEffect, key.db, {"DEL", key.name});
 }
@@ -245,7 +245,7 @@ void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
   }
   EffectsFor(key.name) = effects;
   CountEffects(command_->effects.size() - 1);
-  const int slot = cluster::SlotOf(key.name);
+  const int slot = services_.keyspace.SlotOf(key.name);
   if (shards_->Of(slot).node->has_version_2()) changes_.erase(slot);  // they come from its overlay
 }
 

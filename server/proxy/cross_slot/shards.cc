@@ -6,8 +6,6 @@
 #include <set>
 #include <tuple>
 
-#include "cluster/base/slot.h"
-
 namespace tessera::proxy::cross_slot {
 
 using transactions::AppendItem;
@@ -130,7 +128,7 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
   ClearWork();
   plan.ClearReplies();
   for (auto& [key, copy] : plan.copies) {
-    Shard& shard = Of(cluster::SlotOf(key.name));
+    Shard& shard = Of(plan.prefixes.SlotOf(key.name));
     // A value of this node needs no copy, because the commands can use a clone.
     if (shard.node->is_local && copy.excerpt.whole && copy.excerpt.small_bytes != UINT64_MAX) {
       Excerpt{.whole = true, .small_bytes = 0}.AppendTo(shard.work, key.db, key.name);
@@ -148,7 +146,7 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
       for (Shard& shard : shards_) AppendItem(shard.work, Item::kPermit, command.db, command.argv);
     } else if (!command.on_copies && !command.row->has(kPubsub)) {
       for (const RequestKey& key : command.keys(databases))
-        AppendItem(Of(cluster::SlotOf(key.name)).work, Item::kKey, key.db, {key.name});
+        AppendItem(Of(plan.prefixes.SlotOf(key.name)).work, Item::kKey, key.db, {key.name});
     }
   }
 }

@@ -15,6 +15,8 @@ inline constexpr store::Feature kRecords = {.capability = "tessera-copy",
                                             .needs_redis_module = true};
 // A reader of the replication stream announces with it that it is not a replica.
 inline constexpr std::string_view kFollowerCapability = "tessera-follower";
+// A tool announces with it that it computes slots by the hash prefixes of the cluster.
+inline constexpr std::string_view kHashPrefixesCapability = "tessera-hash-prefixes";
 
 // The modes during a copy. After a cut-over, the mode is kCutOver and the name of the source. Otherwise it is empty.
 inline constexpr std::string_view kWritable = "writable", kReadOnlyMode = "read-only", kCutOver = "cut-over:";

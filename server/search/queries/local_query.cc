@@ -1,6 +1,5 @@
 #include "server/search/queries/local_query.h"
 
-#include "cluster/base/slot.h"
 #include "protocol/glob.h"
 #include "server/acl/users.h"
 #include "server/search/engine/counted.h"
@@ -206,7 +205,7 @@ void LocalQuery::Begin() {
   QueryRun::Settings settings{.scores = request_.scores};
   if (readable_ || request_.key_filter || keyspace_.hidden_slots().any())
     settings.accepts = [this, hidden = keyspace_.hidden_slots()](std::string_view key) {
-      return (!hidden.any() || !hidden.contains(cluster::SlotOf(key))) && (!readable_ || readable_(key)) &&
+      return (!hidden.any() || !hidden.contains(keyspace_.SlotOf(key))) && (!readable_ || readable_(key)) &&
              (!request_.key_filter || request_.key_filter(key));
     };
   run_.emplace(live_.index, request_.query, std::move(settings));

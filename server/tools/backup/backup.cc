@@ -7,7 +7,6 @@
 #include <unordered_set>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "persistence/files/file_system.h"
 #include "server/base/one_line.h"
 #include "server/status/units.h"
@@ -215,7 +214,7 @@ class Backup {
     for (const Part& part : parts) {
       const Share& share = part.share;
       const auto belongs = [&](const RdbRecord& record) {
-        const cluster::Slot slot = cluster::SlotOf(record.entry.key);
+        const cluster::Slot slot = part.download->prefixes().SlotOf(record.entry.key);
         if (!share.open[slot]) return share.stable[slot];
         return keys_of_open_slots.insert(fmt::format("{} {}", record.database, record.entry.key)).second;
       };

@@ -4,14 +4,13 @@
 
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "server/base/thread.h"
 #include "server/tools/feed/snapshot_transfer.h"
 
 namespace tessera::tools {
 
 Download::Download(const Connector& connector, const Primary& node, std::string path)
-    : link_(connector, node), file_{.path = std::move(path)} {
+    : link_(connector, node), prefixes_(node.hash_prefixes), file_{.path = std::move(path)} {
   error_ = SpawnTask([this] { return Run(); });
 }
 
@@ -36,7 +35,7 @@ Error Download::Receive(std::string_view first_bytes) {
   bool can_write = true;
   const auto count = [this](const persistence::RdbReader& reader) {
     if (!IsKey(reader.record())) return Error();
-    slots_with_keys_.set(cluster::SlotOf(reader.record().entry.key));
+    slots_with_keys_.set(prefixes_.SlotOf(reader.record().entry.key));
     ++file_.keys;
     return Error();
   };

@@ -25,6 +25,7 @@ class Download {
   // After the start: an error reply if the node has not taken a snapshot.
   const Reply& start_reply() const { return start_reply_.get(); }
   // At any time.
+  const cluster::HashPrefixes& prefixes() const { return prefixes_; }
   uint64_t bytes() const { return bytes_; }
   uint64_t keys() const { return keys_; }
   // After the end.
@@ -37,6 +38,7 @@ class Download {
   Error Receive(std::string_view first_bytes);
 
   PsyncLink link_;
+  const cluster::HashPrefixes prefixes_;
   WrittenFile file_;
   SlotSet slots_with_keys_;
   std::atomic<uint64_t> bytes_ = 0, keys_ = 0;

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "cluster/catalog/ledger.h"
 #include "server/cluster/shards/shared_catalog.h"
 #include "server/tools/feed/metrics.h"
@@ -32,16 +31,18 @@ void Applier::Write(const Batch& batch) {
   MakeRoomFor(batch);
   switch (batch.kind) {
     case Batch::Kind::kChanges:
-      return Apply(batch);
+      return view_.rehashes() ? Apply(batch, view_.Rehash(batch.changes)) : Apply(batch, batch.changes);
     case Batch::Kind::kBeginReplace:
       return BeginReplace(batch.slots);
     case Batch::Kind::kEndReplace:
       return EndReplace(batch.slots);
     case Batch::Kind::kFlush:
-      rewriter_.ClearKept(batch.slots, static_cast<int>(batch.number));
+      rewriter_.ClearKept(view_.source_prefixes(), batch.slots, static_cast<int>(batch.number));
       return DeleteKeys(batch.slots, static_cast<int>(batch.number), {});
     case Batch::Kind::kDefinitions:
       return Define(batch);
+    case Batch::Kind::kHashPrefixes:
+      return;
     case Batch::Kind::kTick:
       target_.Drain();
       if (next_check_.passed()) {
@@ -67,10 +68,11 @@ void Applier::MakeRoomFor(const Batch& batch) {
   target_.set_fails_when_full(!replacements_.empty());
 }
 
-void Applier::Apply(const Batch& batch) {
+// `changes` are those of the batch, with the slots of the target.
+void Applier::Apply(const Batch& batch, std::string_view changes) {
   if (HasWholeTarget() && replacements_.empty() && !rewriter_.has_cache() &&
-      !(target_.is_cluster() && CrossesSlots(batch.changes)))
-    return view_.Send(batch.slots, batch.position, batch.changes, batch.of_valkey);
+      !(target_.is_cluster() && CrossesSlots(changes)))
+    return view_.Send(batch.slots, batch.position, changes, batch.of_valkey);
   constexpr size_t kUnsentBytesMax = 8 * kFullBatchBytes;  // results can be far larger than their commands
   std::string out;
   // A copy cannot resume in the middle of a batch, so parts are sent only if necessary.
@@ -79,7 +81,6 @@ void Applier::Apply(const Batch& batch) {
     if (const std::string_view key = command.begin()[1]; out.find(key) != out.npos) send_part();
     return view_.Read(db, command);
   };
-  std::string_view changes = batch.changes;
   for (Change change; !error() && copy::TakeChange(changes, change);) {
     using Need = Rewriter::Need;
     const Need need =
@@ -153,7 +154,7 @@ void Applier::BeginReplace(const SlotSet& slots) {
   if ((slots & ~empty_).any()) replacements_.emplace_back().slots = slots;
   empty_ &= ~slots;
   free_bytes_ = 0;
-  rewriter_.ClearKept(slots, kAllDatabases);
+  rewriter_.ClearKept(view_.source_prefixes(), slots, kAllDatabases);
   view_.Send(slots, kBusyPosition, {}, false);
 }
 
@@ -164,7 +165,7 @@ uint64_t Applier::HashOf(int db, std::string_view key) const {
 void Applier::NoteKey(const KeyUse& key) {
   constexpr size_t kHashesInMemory = 32 << 10;
   for (Replacement& replacement : replacements_) {
-    if (!replacement.slots[cluster::SlotOf(key.key)]) continue;
+    if (!replacement.slots[view_.source_prefixes().SlotOf(key.key)]) continue;
     replacement.hashes.push_back(HashOf(key.db, key.key));
     if (replacement.hashes.size() >= kHashesInMemory) MoveToFile(replacement.hashes, replacement.file);
   }
@@ -196,7 +197,7 @@ void Applier::DeleteKeys(const SlotSet& slots, int only_db, std::span<const uint
       std::string changes;
       for (const Reply& key : keys)
         if (filter_.Has(db, key.text) && !std::binary_search(kept.begin(), kept.end(), HashOf(db, key.text)))
-          copy::AppendChange(changes, cluster::SlotOf(key.text), db, {"UNLINK", key.text});
+          copy::AppendChange(changes, target_.prefixes().SlotOf(key.text), db, {"UNLINK", key.text});
       if (!changes.empty()) view_.Send(slots, kBusyPosition, changes, false);
     });
   }

@@ -17,10 +17,10 @@ namespace tessera::tools {
 
 class Applier final : public Sink {
  public:
-  Applier(CopyTarget& target, Rewriter& rewriter, const KeyFilter& filter, Progress& progress, bool target_is_empty,
-          KeyOwners* owners = nullptr, uint32_t source = 0)
+  Applier(CopyTarget& target, const cluster::HashPrefixes& source_prefixes, Rewriter& rewriter, const KeyFilter& filter,
+          Progress& progress, bool target_is_empty, KeyOwners* owners = nullptr, uint32_t source = 0)
       : target_(target),
-        view_(target, owners, source),
+        view_(target, source_prefixes, owners, source),
         rewriter_(rewriter),
         filter_(filter),
         progress_(progress),
@@ -49,7 +49,7 @@ class Applier final : public Sink {
 
   bool HasWholeTarget() const { return filter_.empty() && view_.is_whole_target(); }
   void MakeRoomFor(const Batch& batch);
-  void Apply(const Batch& batch);
+  void Apply(const Batch& batch, std::string_view changes);
   void Define(const Batch& batch);
   void DropExcept(const NameList& present, const std::set<std::string>& names, Words drop);
   void BeginReplace(const SlotSet& slots);

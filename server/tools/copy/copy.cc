@@ -52,9 +52,9 @@ class Copy {
     Pipeline(Copy& parent, uint32_t number)
         : owner(parent),
           index(number),
-          rewriter(source.filter, owner.target_.is_cluster(), owner.job_.progress),
-          applier(owner.target_, rewriter, source.filter, owner.job_.progress, owner.plan_.is_target_empty,
-                  owner.owners_.get(), index) {
+          rewriter(source.filter, owner.target_, owner.job_.progress),
+          applier(owner.target_, plan.prefixes, rewriter, source.filter, owner.job_.progress,
+                  owner.plan_.is_target_empty, owner.owners_.get(), index) {
       rewriter.set_members_expire(plan.is_tessera);
       keep_alive = applier.keep_alive = [this] {
         for (const Pipeline& any : owner.pipelines_)
@@ -188,7 +188,8 @@ class Copy {
                           .progress = job_.progress,
                           .psync_command = arguments_.psync_command,
                           .waits_forever = arguments_.follow,
-                          .filter = pipeline.source.filter};
+                          .filter = pipeline.source.filter,
+                          .prefixes = pipeline.plan.prefixes};
     if (pipeline.plan.scans) job_.progress.Note(kScanLimits);
     pipeline.feed = pipeline.plan.scans ? NewScanFeed(feed) : NewPsyncFeed(feed, pipeline.start);
   }

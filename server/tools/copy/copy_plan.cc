@@ -7,6 +7,8 @@
 #include "server/replication/copy/target_state.h"
 #include "server/tools/copy/merge_checks.h"
 #include "server/tools/copy/overwrite_checks.h"
+#include "server/tools/copy/rehashing.h"
+#include "server/tools/deployment/prefix_advice.h"
 #include "server/tools/feed/psync_link.h"
 #include "server/tools/feed/scan_feed.h"
 
@@ -14,6 +16,9 @@ namespace tessera::tools {
 namespace {
 
 bool IsPositionOf(const std::string& text, const Primaries& deployment) {
+  if (IsNested(text))
+    return std::ranges::any_of(Unnested(text).groups(),
+                               [&](const auto& group) { return IsPositionOf(group.first, deployment); });
   const auto position = SourcePosition::Decode(text);
   return position && std::ranges::any_of(deployment.reached, [&](const Primary& node) {
            return position->history == node.info.Text("master_replid") ||
@@ -36,6 +41,7 @@ class CopyPlanner {
     for (size_t i = 0; i < found_.size(); ++i) {
       if (Error error = ChooseFeed(i)) return error;
       if (Error error = CheckDatabases(job_.sources[i], found_[i])) return error;
+      if (!plan_.resumes) AdviseOnPrefixes(job_.sources[i], found_[i]);
     }
     if (Error error = CheckOtherDatabases()) return error;
     if (Error error = CheckDefinitionsMerge(job_, found_)) return error;
@@ -142,7 +148,8 @@ class CopyPlanner {
     CopyPlan::Source source = {.description = found.Description(),
                                .scans = arguments_.scan,
                                .may_scan = !has_used_psync && !arguments_.psync_command.is_renamed(),
-                               .is_tessera = found.reached.front().info.Has("tessera_version")};
+                               .is_tessera = found.reached.front().info.Has("tessera_version"),
+                               .prefixes = found.hash_prefixes()};
     if (!IsWholeCopy(job_.sources)) source.libraries = LibrariesOf(found.reached);
     for (const Primary& node : found.reached) {
       Error refusal = source.scans ? Error() : CheckKnowsPsync(node, arguments_.psync_command);
@@ -153,6 +160,12 @@ class CopyPlanner {
     }
     plan_.sources.push_back(source);
     return source.scans ? CheckAllowsScan(job_.sources[index], arguments_.follow) : Error();
+  }
+
+  void AdviseOnPrefixes(const CopySource& source, const Primaries& found) const {
+    for (const std::string& advice : {WarningOfOtherPrefixes(found.hash_prefixes(), target_.primaries()),
+                                      ProposalForQueues(source.connector, found, source.filter, target_.primaries())})
+      if (!advice.empty()) job_.progress.Note("Warning: " + advice);
   }
 
   Error CheckDatabases(const CopySource& source, const Primaries& found) const {

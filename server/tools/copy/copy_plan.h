@@ -13,6 +13,7 @@ struct CopyPlan {
     bool scans = false;
     bool may_scan = false;  // if it turns out to refuse PSYNC
     bool is_tessera = false;
+    cluster::HashPrefixes prefixes = {};
     NameList libraries = {};
   };
 

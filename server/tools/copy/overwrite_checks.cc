@@ -48,7 +48,8 @@ Error MeasureSource(CopyJob& job, CopySource& source, bool scans, MemoryForecast
                            .progress = job.progress,
                            .is_done = [&sink] { return sink.is_complete; },
                            .psync_command = job.arguments.psync_command,
-                           .filter = source.filter};
+                           .filter = source.filter,
+                           .prefixes = forecast.source_prefixes()};
   return RunFeed(reading, *(scans ? NewScanFeed(reading) : NewPsyncFeed(reading, {})));
 }
 
@@ -64,7 +65,8 @@ Error FindRiskOfOverwriting(CopyJob& job, const std::vector<Primaries>& found, c
     CopySource& source = job.sources[i];
     job.progress.Note("Measuring whether the target can hold the data of " + plan.sources[i].description);
     const int last_mapped = source.database_map.empty() ? 0 : source.database_map.rbegin()->first;
-    MemoryForecast forecast(target.survey().owned, source.filter, std::max(target.survey().databases, last_mapped + 1));
+    MemoryForecast forecast(plan.sources[i].prefixes, target.prefixes(), target.survey().owned, source.filter,
+                            std::max(target.survey().databases, last_mapped + 1));
     Error error = MeasureSource(job, source, plan.sources[i].scans, forecast);
     if (error.code() == ErrorCode::kUnavailable && plan.sources[i].may_scan)
       error = MeasureSource(job, source, /*scans=*/true, forecast);

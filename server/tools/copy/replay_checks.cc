@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "cluster/base/slot.h"
 #include "protocol/error_kind.h"
 #include "server/status/units.h"
 #include "server/tools/feed/key_reader.h"
@@ -55,7 +54,7 @@ Error MemoryCheck::MeasureOtherKeys(std::vector<int64_t>& bytes) {
     Error error = reader.Measure(keys);
     for (const auto& [name, value] : keys)
       for (size_t i = 0; i < bytes.size(); ++i)
-        if (target_.survey().owned[i][cluster::SlotOf(name.second)])
+        if (target_.survey().owned[i][target_.prefixes().SlotOf(name.second)])
           bytes[i] -= static_cast<int64_t>(value.expected_bytes);
     return error;
   });

@@ -5,7 +5,6 @@
 #include <deque>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "persistence/rdb/dump.h"
 #include "persistence/rdb/null_visitor.h"
 #include "protocol/ascii.h"
@@ -18,10 +17,6 @@
 namespace tessera::tools {
 namespace {
 
-void AppendFor(const KeyUse& key, std::initializer_list<std::string_view> command, std::string& out) {
-  copy::AppendChange(out, cluster::SlotOf(key.key), key.db, command);
-}
-
 struct ElementList final : persistence::NullVisitor {
   void Item(std::string_view element) override { elements.emplace_back(element); }
   void ExpiringItem(std::string_view member, int64_t /*expiry_ms*/) override { Item(member); }
@@ -32,8 +27,8 @@ struct ElementList final : persistence::NullVisitor {
 
 }  // namespace
 
-Rewriter::Rewriter(const KeyFilter& filter, bool into_cluster, Progress& progress)
-    : filter_(filter), into_cluster_(into_cluster), progress_(progress) {}
+Rewriter::Rewriter(const KeyFilter& filter, const CopyTarget& target, Progress& progress)
+    : filter_(filter), into_cluster_(target.is_cluster()), prefixes_(target.prefixes()), progress_(progress) {}
 Rewriter::~Rewriter() = default;
 
 Rewriter::Need Rewriter::Examine(const Change& change, const std::function<bool(const CommandKeys&)>& must_rewrite) {
@@ -71,10 +66,11 @@ void Rewriter::KeepInputs() {
     kept_patterns_.emplace(command_.keys[0].db, pattern.prefix(), pattern.suffix());
 }
 
-void Rewriter::ClearKept(const SlotSet& slots, int db) {
+void Rewriter::ClearKept(const cluster::HashPrefixes& source_prefixes, const SlotSet& slots, int db) {
   if (server_ == nullptr) return;
   for (const std::string& name : kept_)
-    if ((db == kAllDatabases || db == std::stoi(name)) && slots[cluster::SlotOf(name.substr(name.find(' ') + 1))])
+    if ((db == kAllDatabases || db == std::stoi(name)) &&
+        slots[source_prefixes.SlotOf(name.substr(name.find(' ') + 1))])
       server_->parts.keyspace.db(0).Erase(name);
 }
 
@@ -114,14 +110,21 @@ void Rewriter::ClearCache() {
   list_ends_ = {};
 }
 
+void Rewriter::AppendFor(const KeyUse& key, std::initializer_list<std::string_view> command, std::string& out) const {
+  copy::AppendChange(out, prefixes_.SlotOf(key.key), key.db, command);
+}
+
+void Rewriter::WarnOfLostRule(std::string_view key) {
+  progress_.Note(fmt::format("Warning: {} loses a compaction rule, whose other key is filtered or in another slot",
+                             protocol::Quoted(key.substr(0, 128))));
+}
+
 Error Rewriter::Rewrite(const TargetReader& read, std::string& out) {
   constexpr int kCacheLifetimeS = 60;  // a cache makes all other changes a little slower
   cache_expiry_ = Deadline(kCacheLifetimeS);
   const CommandRow& row = *command_.row;
   const std::vector<KeyUse>& keys = command_.keys;
-  if (row.name == "ts.createrule" || (row.name == "restore" && IsOnTarget(keys[0])))
-    progress_.Note(fmt::format("Warning: {} loses a compaction rule, whose other key is filtered or in another slot",
-                               protocol::Quoted(keys[0].key.substr(0, 128))));
+  if (row.name == "ts.createrule") WarnOfLostRule(keys[0].key);
   if (row.is_forwarded_as(Forwarding::kOneSlot)) return {};
   // Queues use these commands all the time, so they must not copy whole values.
   const bool is_move = row.across.repetition == Repetition::kListMove || row.across.repetition == Repetition::kSetMove;
@@ -133,7 +136,7 @@ Error Rewriter::Rewrite(const TargetReader& read, std::string& out) {
 Error Rewriter::RepeatMove(const TargetReader& read, std::string& out) {
   const int db = command_.keys[0].db;
   const auto add = [&](std::span<const std::string_view> command) {
-    copy::AppendChange(out, cluster::SlotOf(command[1]), db, command);
+    copy::AppendChange(out, prefixes_.SlotOf(command[1]), db, command);
     UpdateCache({db, command[1], 1, /*is_written=*/true, /*is_input=*/false}, command, /*can_replay=*/true);
   };
   if (command_.row->across.repetition == Repetition::kSetMove) {
@@ -211,9 +214,10 @@ Error Rewriter::Evaluate(const TargetReader& read, std::string& out) {
     std::string payload;
     persistence::DumpWriter dump(&payload, false);
     if (const persistence::RdbRecord record = {.entry = {key.key}};
-        into_cluster_ && SplitRules::AreIn(record, entry.object())) {
+        into_cluster_ && SplitRules::AreIn(prefixes_, record, entry.object())) {
       const std::unique_ptr<store::Object> series = entry.object()->Clone();
-      SplitRules::RemoveFrom(record, series.get());
+      WarnOfLostRule(key.key);
+      SplitRules::RemoveFrom(prefixes_, record, series.get());
       TellValue(*series, record.entry, dump);
     } else {
       TellEntry(entry, {key.key}, dump);

@@ -17,7 +17,7 @@ struct LocalServer;
 
 class Rewriter {
  public:
-  Rewriter(const KeyFilter& filter, bool into_cluster, Progress& progress);
+  Rewriter(const KeyFilter& filter, const CopyTarget& target, Progress& progress);
   ~Rewriter();
 
   enum class Need : uint8_t { kSkip, kPass, kRewrite, kImpossible };
@@ -40,7 +40,7 @@ class Rewriter {
   // values.
   void KeepInputs();
   size_t kept_count() const { return kept_.size() + kept_patterns_.size(); }
-  void ClearKept(const SlotSet& slots, int db);
+  void ClearKept(const cluster::HashPrefixes& source_prefixes, const SlotSet& slots, int db);
 
  private:
   bool IsOnTarget(const KeyUse& key) const { return filter_.Has(key.db, key.key); }
@@ -48,6 +48,8 @@ class Rewriter {
   bool IsKnown(const KeyUse& key) const { return IsOnTarget(key) || IsKept(key); }
   size_t CacheBytes() const { return cached_bytes_ + list_ends_.bytes(); }
   void TrimCache();
+  void AppendFor(const KeyUse& key, std::initializer_list<std::string_view> command, std::string& out) const;
+  void WarnOfLostRule(std::string_view key);
   void UpdateCache(const KeyUse& key, std::span<const std::string_view> words, bool can_replay);
   Error Fetch(const TargetReader& read, const KeyUse& key);
   Error FetchSortKeys(const TargetReader& read, std::set<std::string>& names);
@@ -56,6 +58,7 @@ class Rewriter {
 
   const KeyFilter& filter_;
   const bool into_cluster_;
+  const cluster::HashPrefixes& prefixes_;  // of the target
   Progress& progress_;
   CommandKeys command_;
   std::set<std::string> kept_;

@@ -6,11 +6,11 @@
 #include <array>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "protocol/ascii.h"
 #include "protocol/error_kind.h"
 #include "server/replication/copy/target_state.h"
 #include "server/status/units.h"
+#include "server/tools/copy/rehashing.h"
 #include "server/tools/deployment/inventory.h"
 #include "server/tools/deployment/writing.h"
 #include "server/tools/feed/metrics.h"
@@ -44,6 +44,7 @@ bool CopyTarget::Connect() {
   if (error) return false;
   NoteEvictions(survey_.evicted_keys);
   is_cluster_ = primaries_.reached.front().in_cluster();
+  prefixes_ = primaries_.hash_prefixes();
   for (size_t node = 0; node < survey_.owned.size(); ++node)
     cluster::ForEachSlot(survey_.owned[node], [&](uint16_t slot) { owners_[slot] = node; });
   return true;
@@ -111,11 +112,12 @@ Positions CopyTarget::Begin(const Claim& claim) {
   return sent_;
 }
 
-Positions CopyTarget::Advanced(const Positions& stamps, size_t source, const std::string& position) {
+Positions CopyTarget::Advanced(const Positions& stamps, size_t source,
+                               const std::function<std::string(const std::string&)>& advance) {
   Positions joined, next;
   for (const auto& [text, slots] : stamps.groups()) {
     std::vector<std::string> positions = Stamp::Decode(text).SplitPosition();
-    if (source < positions.size()) positions[source] = position;
+    if (source < positions.size()) positions[source] = advance(positions[source]);
     joined.Assign(slots, Stamp::JoinPositions(positions));
   }
   for (const auto& [text, slots] : joined.groups()) next.Assign(slots, NextStamp(text));
@@ -123,13 +125,19 @@ Positions CopyTarget::Advanced(const Positions& stamps, size_t source, const std
 }
 
 void CopyTarget::Send(size_t source, const SlotSet& slots, const std::string& position, std::string_view changes,
-                      bool of_valkey) {
+                      bool of_valkey, bool rehashes) {
   if (slots.none()) return;
   if (claim_.stamp.counts) claim_.stamp.counts->Add(changes);
   const bool loads = position == kLoadingPosition;
   const auto submit = [&](const std::string& reached, std::string_view part) {
-    const Positions from = sent_.Within(slots);
-    Submit({from, Advanced(from, source, reached), std::string(part), of_valkey, /*defines=*/false, loads});
+    const auto advance = [&](const std::string& before) {
+      if (!rehashes) return reached;
+      Positions of_source = Unnested(before);
+      of_source.Assign(slots, reached);
+      return Nested(of_source);
+    };
+    const Positions from = sent_.Within(rehashes ? ~SlotSet() : slots);
+    Submit({from, Advanced(from, source, advance), std::string(part), of_valkey, /*defines=*/false, loads});
   };
   while (changes.size() > survey_.batch_bytes_max) {
     std::string_view rest = changes;
@@ -309,7 +317,7 @@ bool CopyTarget::CatchUp() {
 }
 
 Reply CopyTarget::Read(int db, std::initializer_list<std::string_view> command) {
-  const cluster::Slot slot = cluster::SlotOf(command.begin()[1]);
+  const cluster::Slot slot = prefixes_.SlotOf(command.begin()[1]);
   std::string change;
   copy::AppendChange(change, slot, db, command);
   Reply reply;

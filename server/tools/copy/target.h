@@ -14,6 +14,7 @@
 
 namespace tessera::tools {
 
+// By the slots of the source.
 Positions PositionsOfSource(const Positions& stamps, size_t source);
 
 // The replies of all primaries to COPY-STATE.
@@ -44,6 +45,7 @@ class CopyTarget {
   const Primaries& primaries() const { return primaries_; }
   const TargetSurvey& survey() const { return survey_; }
   bool is_cluster() const { return is_cluster_; }
+  const cluster::HashPrefixes& prefixes() const { return prefixes_; }
   // Fails if the target has keys, functions or indexes.
   Error CheckEmpty() const;
 
@@ -56,8 +58,10 @@ class CopyTarget {
   Positions Begin(const Claim& claim);
 
   // Sets the position of the source with this index. Splits changes that are too large for one request.
+  // With `rehashes`, the source has other hash prefixes, and `slots` are the source's (rehashing.h).
   static constexpr size_t kNoSource = SIZE_MAX;
-  void Send(size_t source, const SlotSet& slots, const std::string& position, std::string_view changes, bool of_valkey);
+  void Send(size_t source, const SlotSet& slots, const std::string& position, std::string_view changes, bool of_valkey,
+            bool rehashes = false);
   Error CheckSize(size_t change_bytes) const;
   void Define(std::string_view changes, bool of_valkey);
   // Waits until the target has applied all batches.
@@ -95,7 +99,8 @@ class CopyTarget {
 
   std::string NextStamp(const std::string& position);
   Positions Restamped(const Positions& stamps);
-  Positions Advanced(const Positions& stamps, size_t source, const std::string& position);
+  Positions Advanced(const Positions& stamps, size_t source,
+                     const std::function<std::string(const std::string&)>& advance);
   void Submit(Step step);
   void Transmit(const Step& step, const SlotSet& slots);
   void ReadReply();
@@ -115,6 +120,7 @@ class CopyTarget {
   const bool waits_forever_;
   Primaries primaries_;
   TargetSurvey survey_;
+  cluster::HashPrefixes prefixes_;
   std::vector<size_t> owners_ = std::vector<size_t>(cluster::kSlotCount);
   bool is_cluster_ = false, fails_when_full_ = false, was_full_ = false;
 

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "protocol/error_kind.h"
+#include "server/tools/copy/rehashing.h"
 #include "server/tools/copy/target.h"
 #include "server/tools/deployment/writing.h"
 
@@ -48,7 +49,12 @@ Positions PositionsOfSource(const Positions& stamps, size_t source) {
     const std::vector<std::string> all = Stamp::Decode(text).SplitPosition();
     positions.Assign(slots, source < all.size() ? all[source] : kBusyPosition);
   }
-  return positions;
+  const auto& groups = positions.groups();
+  if (std::ranges::none_of(groups, [](const auto& group) { return IsNested(group.first); })) return positions;
+  // A slot of the source has reached a position only if the whole target has.
+  Positions agreed = Unnested(positions.slots().all() ? groups.begin()->first : kBusyPosition);
+  for (const auto& [text, slots] : groups) agreed.Assign(~agreed.SameAs(Unnested(text)), kBusyPosition);
+  return agreed;
 }
 
 bool TargetSurvey::HasMode(std::string_view prefix) const {

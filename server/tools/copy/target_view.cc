@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "protocol/split_args.h"
+#include "server/tools/copy/rehashing.h"
 #include "server/tools/feed/key_reader.h"
 
 namespace tessera::tools {
@@ -37,12 +37,14 @@ bool TargetView::MustRewrite(const CommandKeys& command) const {
          });
 }
 
+std::string TargetView::Rehash(std::string_view changes) { return Rehashed(changes, target_.prefixes(), command_); }
+
 void TargetView::Send(const SlotSet& slots, const std::string& position, std::string_view changes, bool of_valkey) {
-  if (is_whole_target()) return target_.Send(source_, slots, position, changes, of_valkey);
+  if (is_whole_target()) return target_.Send(source_, slots, position, changes, of_valkey, rehashes());
   Batch out = {.slots = slots, .position = position, .of_valkey = of_valkey};
   for (Change change; !target_.error() && copy::TakeChange(changes, change);)
     if (Admit(change, out)) copy::AppendChange(out.changes, change.slot, TargetDatabaseOf(change.db), command_.argv);
-  target_.Send(source_, slots, position, out.changes, of_valkey);
+  target_.Send(source_, slots, position, out.changes, of_valkey, rehashes());
 }
 
 // Parses the change, and returns whether to send it.
@@ -67,10 +69,10 @@ void TargetView::TakeOwnership(const KeyUse& key, Batch& out) {
   if (owner) {
     // The key may have vanished without a DEL, as a list does with its last element.
     if (!out.changes.empty())
-      target_.Send(source_, out.slots, kBusyPosition, std::exchange(out.changes, {}), out.of_valkey);
+      target_.Send(source_, out.slots, kBusyPosition, std::exchange(out.changes, {}), out.of_valkey, rehashes());
     if (target_.Read(target_db, {"EXISTS", key.key}).integer != 0) return target_.Fail(ExplainConflict(key, *owner));
   } else if (owners_->has_old_keys) {
-    copy::AppendChange(out.changes, cluster::SlotOf(key.key), target_db, {"UNLINK", key.key});
+    copy::AppendChange(out.changes, target_.prefixes().SlotOf(key.key), target_db, {"UNLINK", key.key});
   }
   owners_->Set(target_db, key.key, self);
 }
@@ -96,9 +98,11 @@ Reply TargetView::Read(int db, std::initializer_list<std::string_view> command) 
 // Send drops the deletions of other owners' keys anyway. Leaving them out here saves its empty requests.
 void TargetView::ScanKeys(const SlotSet& slots, int db,
                           const std::function<void(const std::vector<Reply>& keys)>& on_keys) {
-  if (is_whole_target()) return target_.ScanKeys(slots, db, on_keys);
-  target_.ScanKeys(slots, TargetDatabaseOf(db), [&](std::vector<Reply> keys) {
-    std::erase_if(keys, [&](const Reply& key) { return !IsVisible(db, key.text); });
+  if (slots.none()) return;
+  if (is_whole_target() && !rehashes()) return target_.ScanKeys(slots, db, on_keys);
+  target_.ScanKeys(rehashes() ? ~SlotSet() : slots, TargetDatabaseOf(db), [&](std::vector<Reply> keys) {
+    std::erase_if(
+        keys, [&](const Reply& key) { return !slots[source_prefixes_.SlotOf(key.text)] || !IsVisible(db, key.text); });
     on_keys(keys);
   });
 }
@@ -112,7 +116,7 @@ void TargetView::DeleteKeysWithoutOwner(const std::function<void()>& keep_alive)
       std::string changes;
       for (const Reply& key : keys)
         if (filter.Has(db, key.text) && !owners_->Find(db, key.text))
-          copy::AppendChange(changes, cluster::SlotOf(key.text), db, {"UNLINK", key.text});
+          copy::AppendChange(changes, target_.prefixes().SlotOf(key.text), db, {"UNLINK", key.text});
       if (!changes.empty()) target_.Send(CopyTarget::kNoSource, ~SlotSet(), kBusyPosition, changes, false);
     });
   }

@@ -1,5 +1,6 @@
-// The target as one source sees it: with the source's database numbers, and without the keys of other sources. So a
-// flush or a new snapshot deletes only the source's own keys. Writing a key of another source fails the copy.
+// The target as one source sees it: with the source's slots and database numbers, and without the keys of other
+// sources. So a flush or a new snapshot deletes only the source's own keys. Writing a key of another source fails the
+// copy.
 #pragma once
 
 #include "server/tools/copy/key_owners.h"
@@ -11,16 +12,21 @@ namespace tessera::tools {
 class TargetView {
  public:
   // Without `owners`, it shows the target as it is.
-  TargetView(CopyTarget& target, KeyOwners* owners, uint32_t source)
-      : target_(target), owners_(owners), source_(source) {}
+  TargetView(CopyTarget& target, cluster::HashPrefixes source_prefixes, KeyOwners* owners, uint32_t source)
+      : target_(target), source_prefixes_(std::move(source_prefixes)), owners_(owners), source_(source) {}
 
   bool is_whole_target() const { return owners_ == nullptr; }
+  const cluster::HashPrefixes& source_prefixes() const { return source_prefixes_; }
+  bool rehashes() const { return source_prefixes_ != target_.prefixes(); }
   // Those of the source that have a place on the target.
   std::vector<int> Databases() const;
   // Whether the command would see beyond the view if the target ran it.
   bool MustRewrite(const CommandKeys& command) const;
 
-  // As those of CopyTarget.
+  // The changes of a batch, with the slots of the target.
+  std::string Rehash(std::string_view changes);
+
+  // As those of CopyTarget. `slots` are those of the source, but each change has its slot on the target.
   void Send(const SlotSet& slots, const std::string& position, std::string_view changes, bool of_valkey);
   Reply Read(int db, std::initializer_list<std::string_view> command);
   void ScanKeys(const SlotSet& slots, int db, const std::function<void(const std::vector<Reply>& keys)>& on_keys);
@@ -36,6 +42,7 @@ class TargetView {
   Error ExplainConflict(const KeyUse& key, KeyOwner owner) const;
 
   CopyTarget& target_;
+  const cluster::HashPrefixes source_prefixes_;
   KeyOwners* const owners_;
   const uint32_t source_;
   CommandKeys command_;

@@ -178,6 +178,9 @@ Reply Primary::Refresh() {
   if (info.Number("loading") == 1) return {.type = Reply::Type::kError, .text = "LOADING it is loading its data"};
   std::vector<status::ListedNode> nodes;
   if (in_cluster()) {
+    const auto prefixes = cluster::HashPrefixes::Parse(info.Text("cluster_hash_prefixes"));
+    if (!prefixes) return {.type = Reply::Type::kError, .text = "ERR its cluster-hash-prefixes are of a newer version"};
+    hash_prefixes = *prefixes;
     reply = connection->Call({"CLUSTER", "NODES"});
     if (reply.IsError()) return reply;
     nodes = status::ParseClusterNodes(reply.text);

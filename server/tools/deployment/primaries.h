@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "server/tools/backup/coverage.h"
 #include "server/tools/deployment/connection.h"
 
@@ -26,6 +27,7 @@ struct Primary {
   SlotView view = {};
   std::set<std::string> member_ids = {};  // of the nodes of its cluster or group
   bool is_named_by_sentinel = false;
+  cluster::HashPrefixes hash_prefixes = {};
 };
 
 struct Primaries {
@@ -36,6 +38,9 @@ struct Primaries {
 
   // "the server db:6379", for example. At least one must have been reached.
   std::string Description() const;
+  cluster::HashPrefixes hash_prefixes() const {
+    return reached.empty() ? cluster::HashPrefixes() : reached.front().hash_prefixes;
+  }
 };
 
 // The reply to INFO. If it lacks `cluster_enabled`, this finds that out and adds it.

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
@@ -25,6 +24,7 @@ Router::Router(const Connector& connector, const std::vector<Primary>& primaries
   for (const Primary& primary : primaries) {
     nodes_.push_back({primary.connection.get()});
     member_ids_.insert(primary.view.id);
+    prefixes_ = primary.hash_prefixes;
     for (size_t slot = 0; slot < owners_.size(); ++slot)
       if (primary.view.owned[slot]) owners_[slot] = &nodes_.back();
   }
@@ -38,7 +38,7 @@ bool Router::StopTouchingKeys() {
 }
 
 Error Router::Add(Request request) {
-  Node& owner = *owners_[cluster::SlotOf(request.key)];
+  Node& owner = *owners_[prefixes_.SlotOf(request.key)];
   Enqueue(owner, {std::move(request)});
   while (queued_bytes_ >= kBatchBytes)
     if (Error error = Exchange()) return error;
@@ -120,7 +120,7 @@ Error Router::Settle(Node& node, Request request, const Reply& reply) {
     if (address->host.empty()) address->host = node.connection->address().host;
     next = &NodeAt(*address);
   }
-  if (moved) owners_[cluster::SlotOf(request.key)] = next;
+  if (moved) owners_[prefixes_.SlotOf(request.key)] = next;
   Enqueue(*next, {std::move(request), asked});
   return {};
 }

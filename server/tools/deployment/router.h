@@ -66,6 +66,7 @@ class Router {
   const Connector& connector_;
   const OnReply on_reply_;
   std::set<std::string> member_ids_;
+  cluster::HashPrefixes prefixes_;
   std::list<Connection> own_connections_;
   std::list<Node> nodes_;
   std::array<Node*, cluster::kSlotCount> owners_ = {};

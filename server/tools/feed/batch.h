@@ -35,6 +35,7 @@ struct Batch {
     kFlush,         // `slots` lose their keys in the database `number`
     kDefinitions,   // changes of functions and indexes, which may be repeated
     kTick,          // the batches so far add up to the whole source at the Unix time `number`, in milliseconds
+    kHashPrefixes,  // only at the start of a file: `changes` has the text of the source's hash prefixes
   };
 
   Kind kind = Kind::kChanges;

@@ -1,7 +1,6 @@
 #include "server/tools/feed/command_keys.h"
 #include "server/rows/request_keys.h"
 
-#include "cluster/base/slot.h"
 #include "cluster/base/text.h"
 #include "server/rows/one_slot_commands.h"
 
@@ -38,13 +37,13 @@ bool CommandKeys::Parse(int db, const Words& command) {
   return true;
 }
 
-uint16_t CommandKeys::Slot() const {
+uint16_t CommandKeys::Slot(const cluster::HashPrefixes& prefixes) const {
   if (keys.empty()) return copy::kSeveralSlots;
-  const cluster::Slot slot = cluster::SlotOf(keys[0].key);
+  const cluster::Slot slot = prefixes.SlotOf(keys[0].key);
   for (size_t i = 1; i < keys.size(); ++i)
-    if (cluster::SlotOf(keys[i].key) != slot) return copy::kSeveralSlots;
+    if (prefixes.SlotOf(keys[i].key) != slot) return copy::kSeveralSlots;
   for (const KeyPattern& pattern : patterns)
-    if (pattern.text.find('}') > pattern.text.find('*') || cluster::SlotOf(pattern.text) != slot)
+    if (cluster::HashTagOf(pattern.prefix()).empty() || prefixes.SlotOf(pattern.text) != slot)
       return copy::kSeveralSlots;
   return slot;
 }

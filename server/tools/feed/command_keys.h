@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "protocol/ascii.h"
 #include "server/all_types.h"
 #include "server/tools/feed/batch.h"
@@ -43,7 +44,7 @@ class CommandKeys {
   bool Parse(const Change& change) { return change.Arguments(argv) && Parse(change.db, argv); }
 
   // The slot of all keys, or copy::kSeveralSlots.
-  uint16_t Slot() const;
+  uint16_t Slot(const cluster::HashPrefixes& prefixes) const;
   // Commands for one key each, if together they have the same effect.
   std::vector<Words> Split() const;
 

@@ -23,7 +23,8 @@ struct FeedJob {
   bool waits_forever = false;  // for a shard, in place of the timeout
   // The sink can go back to any tick. So it gets them also while it is slow, and none splits a transaction.
   bool keeps_ticks = false;
-  KeyFilter filter = {};  // the sink may get other keys too, but the metrics do not count them
+  KeyFilter filter = {};           // the sink may get other keys too, but the metrics do not count them
+  cluster::HashPrefixes prefixes;  // of the source; the slots of the batches follow from them
 };
 
 class Feed {

@@ -26,6 +26,7 @@ class PsyncFeed final : public Feed {
  public:
   PsyncFeed(FeedJob job, const Positions& positions) : job_(std::move(job)) {
     shared_.counted = job_.filter;
+    shared_.prefixes = job_.prefixes;
     shared_.allows_sparse_batches = job_.keeps_ticks;
     shared_.read_original_name = [this](ShardId id, std::string_view name) {
       return OriginalName(shards_.at(id), name);
@@ -165,6 +166,7 @@ class PsyncFeed final : public Feed {
 
   void Connect(Primary primary) {
     error_ = CheckReportsOffset(primary);
+    if (primary.hash_prefixes != job_.prefixes) error_ = "the source has other cluster-hash-prefixes than before";
     if (error_) return;
     Shard* known = WithHistory(primary.info.Text("master_replid"));
     int64_t last_offset = INT64_MAX;

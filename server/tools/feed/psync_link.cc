@@ -25,6 +25,7 @@ PsyncLink::PsyncLink(const Connector& connector, const Primary& node, const Psyn
       names_(command.NamesFor(address())) {
   node.Confirm(*this);
   HideFromSentinels(node, *this);
+  if (!node.hash_prefixes.empty()) Call({"REPLCONF", "capa", copy::kHashPrefixesCapability});
 }
 
 void PsyncLink::RequestSnapshot() {

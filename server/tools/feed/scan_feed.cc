@@ -6,7 +6,6 @@
 #include <list>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "cluster/base/text.h"
 #include "protocol/error_kind.h"
 #include "server/all_types.h"
@@ -163,9 +162,9 @@ class ScanFeed final : public Feed {
       const auto& [db, key] = keys.begin()->first;
       const DumpedValue& value = keys.begin()->second;
       if (value.payload.empty())
-        copy::AppendChange(batch.changes, cluster::SlotOf(key), db, {"UNLINK", key});
+        copy::AppendChange(batch.changes, job_.prefixes.SlotOf(key), db, {"UNLINK", key});
       else
-        copy::AppendChange(batch.changes, cluster::SlotOf(key), db,
+        copy::AppendChange(batch.changes, job_.prefixes.SlotOf(key), db,
                            {"RESTORE", key, std::to_string(value.expiry_ms), value.payload, "ABSTTL", "REPLACE"});
       if (keys.size() > 1 && batch.changes.size() < kFullBatchBytes) continue;
       job_.sink.Write(batch);

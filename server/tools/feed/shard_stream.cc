@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/base/slot.h"
 #include "cluster/base/text.h"
 #include "protocol/split_args.h"
 #include "server/tools/feed/snapshot_reader.h"
@@ -70,7 +69,8 @@ void ShardStream::BeginSnapshot(std::string_view history, int64_t offset, const 
     if (shared_.counted.Has(db, key)) ++shared_.metrics.keys;
   };
   snapshot_ = std::make_unique<SnapshotReader>(
-      count, [this](uint16_t slot, int db, const Words& command) { AddOfSnapshot(slot, db, command); });
+      shared_.prefixes, count,
+      [this](uint16_t slot, int db, const Words& command) { AddOfSnapshot(slot, db, command); });
   shared_.sink.Write({Batch::Kind::kBeginReplace, ActiveSlots()});
 }
 
@@ -98,7 +98,7 @@ Error ShardStream::ReadSnapshot(std::string_view bytes) {
 
 void ShardStream::AddOfSnapshot(uint16_t slot, int db, const Words& command) {
   if (slot == copy::kDefinition) return Define(command);
-  const uint16_t slot_of_key = slot == copy::kSeveralSlots ? cluster::SlotOf(command[1]) : slot;
+  const uint16_t slot_of_key = slot == copy::kSeveralSlots ? shared_.prefixes.SlotOf(command[1]) : slot;
   if (!shared_.tracker.IsDirect(id_, slot_of_key)) return shared_.tracker.Keep(id_, slot_of_key, db, command);
   copy::AppendChange(batch_.changes, slot, db, command);
   if (batch_.changes.size() >= kFullBatchBytes) WriteBatch(kLoadingPosition);
@@ -170,8 +170,8 @@ Error ShardStream::ReadCommand() {
     // The stream has the deletions of an index's documents too.
     Define(row.name.find("drop") != row.name.npos && words_.size() > 1 ? Words{"FT.DROPINDEX", words_[1]} : words_);
   } else if (const std::vector<Words> parts = command.Split(); !parts.empty()) {
-    for (const Words& part : parts) Add(cluster::SlotOf(part[1]), part);
-  } else if (const uint16_t slot = command.Slot(); slot != copy::kSeveralSlots) {
+    for (const Words& part : parts) Add(shared_.prefixes.SlotOf(part[1]), part);
+  } else if (const uint16_t slot = command.Slot(shared_.prefixes); slot != copy::kSeveralSlots) {
     if (row.has(kAsking) && !ahead_[slot]) shared_.tracker.OnKeyArrival(id_, slot);
     const bool is_claim = row.name == "xclaim" && words_[words_.size() - 2] == "LASTID";
     if (node_.is_before_redis_7 && is_claim)
@@ -224,7 +224,7 @@ void ShardStream::CorrectExpiries() {
   shared_.read_expiries(id_, expiries);
   const SlotSet active = ActiveSlots();
   for (const auto& [name, expiry_ms] : expiries)
-    if (const cluster::Slot slot = cluster::SlotOf(name.second); expiry_ms && active[slot])
+    if (const cluster::Slot slot = shared_.prefixes.SlotOf(name.second); expiry_ms && active[slot])
       copy::AppendChange(batch_.changes, slot, name.first,
                          {"PEXPIREAT", name.second, std::to_string(*expiry_ms), "XX"});
 }
@@ -265,7 +265,7 @@ Error ShardStream::AddAcrossSlots() {
   if (shared_.command.row->swaps_databases() && !shared_.tracker.Direct(id_).all() && !ahead_.all())
     return {ErrorCode::kTryAgain, "SWAPDB has changed all keys of the shard"};
   SlotSet slots = shared_.command.patterns.empty() ? SlotSet() : shared_.tracker.Direct(id_);
-  for (const KeyUse& key : shared_.command.keys) slots.set(cluster::SlotOf(key.key));
+  for (const KeyUse& key : shared_.command.keys) slots.set(shared_.prefixes.SlotOf(key.key));
   if ((slots & ~ahead_).none()) return {};
   if ((slots & ~ActiveSlots()).any())
     return {ErrorCode::kTryAgain, fmt::format("{} has used slots at different positions", shared_.command.row->name)};

@@ -29,6 +29,7 @@ class ShardStream {
     std::function<std::string(ShardId, std::string_view)> read_original_name = {};
     KeyFilter counted = {};  // in the metrics
     bool allows_sparse_batches = false;
+    cluster::HashPrefixes prefixes = {};
   };
   struct Node {
     bool is_valkey = false;

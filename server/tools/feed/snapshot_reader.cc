@@ -1,6 +1,5 @@
 #include "server/tools/feed/snapshot_reader.h"
 
-#include "cluster/base/slot.h"
 #include "cluster/base/text.h"
 #include "server/tools/backup/rdb_file.h"
 #include "server/tools/restore/split_rules.h"
@@ -37,11 +36,11 @@ Error SnapshotReader::OnRecord(const RdbRecord& record) {
 }
 
 void SnapshotReader::WriteKey(const RdbRecord& record, const store::Object* object) {
-  const cluster::Slot slot = cluster::SlotOf(record.entry.key);
+  const cluster::Slot slot = prefixes_.SlotOf(record.entry.key);
   const auto db = static_cast<int>(record.database);
   on_key_(db, record.entry.key);
   if (const Words& command = encoder_.Encode(record, object, KeyEncoder::IfExists::kReplace); !command.empty())
-    return on_command_(SplitRules::AreIn(record, object) ? copy::kSeveralSlots : slot, db, command);
+    return on_command_(SplitRules::AreIn(prefixes_, record, object) ? copy::kSeveralSlots : slot, db, command);
   KeyEncoder::ReplaceInParts(record, object, [&](const Words& part) { on_command_(slot, db, part); });
 }
 

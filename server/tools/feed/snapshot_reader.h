@@ -17,7 +17,8 @@ class SnapshotReader {
  public:
   using OnCommand = std::function<void(uint16_t slot, int db, const Words& command)>;
   using OnKey = std::function<void(int db, std::string_view key)>;
-  SnapshotReader(OnKey on_key, OnCommand on_command) : on_key_(std::move(on_key)), on_command_(std::move(on_command)) {}
+  SnapshotReader(const cluster::HashPrefixes& prefixes, OnKey on_key, OnCommand on_command)
+      : prefixes_(prefixes), on_key_(std::move(on_key)), on_command_(std::move(on_command)) {}
 
   Error Read(std::string_view bytes);
 
@@ -33,6 +34,7 @@ class SnapshotReader {
   void WriteKey(const persistence::RdbRecord& record, const store::Object* object);
   void WriteDefinitions();
 
+  const cluster::HashPrefixes& prefixes_;
   const OnKey on_key_;
   const OnCommand on_command_;
   const config::Options options_{AllOptionsWithTypes()};

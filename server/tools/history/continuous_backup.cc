@@ -27,7 +27,8 @@ constexpr uint64_t kUnsyncedBytesMax = 64 << 20;
 // Writes one file on a thread of its own.
 class Recorder final : public Sink {
  public:
-  Recorder(std::string path, FeedMetrics& metrics) : path_(std::move(path)), metrics_(metrics) {}
+  Recorder(std::string path, cluster::HashPrefixes prefixes, FeedMetrics& metrics)
+      : path_(std::move(path)), prefixes_(std::move(prefixes)), metrics_(metrics) {}
   ~Recorder() override {
     must_stop_ = true;
     if (thread_.joinable()) thread_.join();
@@ -36,11 +37,14 @@ class Recorder final : public Sink {
   Error Create() {
     if (Error error = Open(OpenMode::kCreateSecret)) return error;
     if (Error error = file_->Append(kLogMagic).text()) return error;
+    if (!prefixes_.empty()) Write({.kind = Batch::Kind::kHashPrefixes, .changes = prefixes_.Text()});
+    if (error_) return error_;
     return files_.SyncDirectory(persistence::DirectoryOf(path_)).text();
   }
 
   Error Reopen() {
     LogReader reader(files_, path_);
+    if (reader.ReadHashPrefixes() != prefixes_ && !reader.error()) return path_ + " has other cluster-hash-prefixes";
     for (Batch batch; reader.Next(batch);) {
       if (reader.size() - reader.end() <= kUnsyncedBytesMax && !reader.ReadChanges(batch)) break;
       positions_.Assign(batch.slots, batch.position);
@@ -62,7 +66,8 @@ class Recorder final : public Sink {
                            .is_done = [this] { return must_stop_.load(); },
                            .psync_command = psync_command,
                            .waits_forever = true,
-                           .keeps_ticks = true};
+                           .keeps_ticks = true,
+                           .prefixes = prefixes_};
       error_ = RunFeed(job, *NewPsyncFeed(job, positions_));
       Sync();
       has_ended = true;
@@ -119,6 +124,7 @@ class Recorder final : public Sink {
   }
 
   const std::string path_;
+  const cluster::HashPrefixes prefixes_;
   FeedMetrics& metrics_;
   persistence::PosixFileSystem files_;
   std::unique_ptr<persistence::File> file_;
@@ -209,6 +215,7 @@ class ContinuousBackup {
     if (!lock.ok()) return lock.status().text();
     MetricsServer server(metrics_, Tool::kBackup);
     if (Error error = server.Start(arguments_.metrics_address)) return error;
+    prefixes_ = primaries.hash_prefixes();
     description_ = std::exchange(primaries, {}).Description();
     claimed_ = source_.identity();
     if (Error error = Claim()) return error;
@@ -248,7 +255,7 @@ class ContinuousBackup {
   std::unique_ptr<Recorder> Resume() {
     const std::vector<std::string> paths = LogFilesIn(directory_);
     if (paths.empty()) return nullptr;
-    auto recorder = std::make_unique<Recorder>(paths.back(), metrics_);
+    auto recorder = std::make_unique<Recorder>(paths.back(), prefixes_, metrics_);
     if (const Error error = recorder->Reopen()) {
       progress_.Note("Warning: starting a new file, because " + error.text());
       return nullptr;
@@ -273,7 +280,8 @@ class ContinuousBackup {
       }
       if (next == nullptr) {
         if (UnixMs() < metrics_.snapshot_due_ms) continue;
-        next = std::make_unique<Recorder>(persistence::JoinPath(directory_, LogFileName(UnixMs())), metrics_);
+        next =
+            std::make_unique<Recorder>(persistence::JoinPath(directory_, LogFileName(UnixMs())), prefixes_, metrics_);
         if (Error error = next->Create()) return error;
         next->Start(source_, arguments_.psync_command);
       } else if (const int64_t first_ms = next->first_ms;
@@ -324,6 +332,7 @@ class ContinuousBackup {
   const std::string directory_;
   Endpoint& source_ = job_.source;
   std::string description_;
+  cluster::HashPrefixes prefixes_;
   Identity claimed_;  // as the place has it
   persistence::PosixFileSystem files_;
   FeedMetrics metrics_;

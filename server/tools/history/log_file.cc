@@ -47,6 +47,7 @@ std::string LogFileName(int64_t unix_ms) {
 }
 
 bool ChangesData(const Batch& batch) {
+  if (batch.kind == Batch::Kind::kHashPrefixes) return false;
   return !batch.changes.empty() || (batch.kind != Batch::Kind::kChanges && batch.kind != Batch::Kind::kTick);
 }
 
@@ -95,7 +96,8 @@ bool LogReader::Next(Batch& batch) {
   if (!Read(end_, sizeof header, bytes)) return false;
   std::memcpy(&header, bytes.data(), sizeof header);
   const uint64_t changes_offset = end_ + sizeof header + header.position_bytes;
-  if (!Check(header.crc == header.Checksum(end_) && header.kind <= static_cast<int>(Batch::Kind::kTick), end_) ||
+  if (!Check(header.crc == header.Checksum(end_) && header.kind <= static_cast<int>(Batch::Kind::kHashPrefixes),
+             end_) ||
       !Read(end_ + sizeof header, header.position_bytes, bytes) || header.changes_bytes > size_ - changes_offset)
     return false;
   const std::optional<Positions> position = Positions::Decode(bytes);
@@ -108,6 +110,16 @@ bool LogReader::Next(Batch& batch) {
   changes_data_ = changes_bytes_ != 0 || ChangesData(batch);
   end_ = changes_offset + changes_bytes_;
   return true;
+}
+
+cluster::HashPrefixes LogReader::ReadHashPrefixes() {
+  Rewind();
+  Batch first;
+  const bool has_prefixes = Next(first) && first.kind == Batch::Kind::kHashPrefixes && ReadChanges(first);
+  Rewind();
+  const auto prefixes = cluster::HashPrefixes::Parse(has_prefixes ? first.changes : "");
+  Check(prefixes.has_value(), end_);
+  return prefixes.value_or(cluster::HashPrefixes());
 }
 
 bool LogReader::ReadChanges(Batch& batch) {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "persistence/files/file_system.h"
 #include "server/tools/feed/batch.h"
 
@@ -31,6 +32,8 @@ class LogReader {
   bool Next(Batch& batch);
   bool changes_data() const { return changes_data_; }
   bool ReadChanges(Batch& batch);
+  // Those of the source. It rewinds the reader. Check error() afterwards.
+  cluster::HashPrefixes ReadHashPrefixes();
   void Seek(uint64_t end_of_batch) { end_ = end_of_batch; }
   void Rewind() { Seek(kLogMagic.size()); }
 

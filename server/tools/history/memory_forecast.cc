@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "cluster/base/slot.h"
 #include "server/store/compressed_values.h"
 #include "server/tools/local_server.h"
 
@@ -20,8 +19,14 @@ Footprint FootprintOf(store::EntryRef entry) {
 
 }  // namespace
 
-MemoryForecast::MemoryForecast(const std::vector<SlotSet>& owned, const KeyFilter& filter, int databases)
-    : filter_(filter), server_(std::make_unique<LocalServer>(databases)), sampled_(owned.size()), peaks_(owned.size()) {
+MemoryForecast::MemoryForecast(cluster::HashPrefixes source_prefixes, cluster::HashPrefixes target_prefixes,
+                               const std::vector<SlotSet>& owned, const KeyFilter& filter, int databases)
+    : source_prefixes_(std::move(source_prefixes)),
+      target_prefixes_(std::move(target_prefixes)),
+      filter_(filter),
+      server_(std::make_unique<LocalServer>(databases)),
+      sampled_(owned.size()),
+      peaks_(owned.size()) {
   server_->parts.keyspace.SetExpiryMode(store::ExpiryMode::kIgnore);
   for (size_t node = 0; node < owned.size(); ++node)
     cluster::ForEachSlot(owned[node], [&](uint16_t slot) { owners_[slot] = node; });
@@ -35,7 +40,7 @@ void MemoryForecast::Add(const Batch& batch) {
   if (batch.kind == Batch::Kind::kBeginReplace || batch.kind == Batch::Kind::kFlush) {
     const bool in_all = batch.kind == Batch::Kind::kBeginReplace || batch.number == kAllDatabases;
     EraseIf([&](int db, std::string_view key) {
-      return (in_all || db == batch.number) && batch.slots[cluster::SlotOf(key)];
+      return (in_all || db == batch.number) && batch.slots[source_prefixes_.SlotOf(key)];
     });
   }
   server_->loader.of_valkey = batch.of_valkey;
@@ -81,7 +86,7 @@ void MemoryForecast::Count(int db, std::string_view key, int64_t sign) {
   if (!entry) return;
   const Footprint footprint = FootprintOf(entry);
   sample_bytes_ += sign * footprint.bytes;
-  if (filter_.Has(db, key)) sampled_[owners_[cluster::SlotOf(key)]].Add(footprint, sign);
+  if (filter_.Has(db, key)) sampled_[owners_[target_prefixes_.SlotOf(key)]].Add(footprint, sign);
 }
 
 void MemoryForecast::EraseIf(const std::function<bool(int db, std::string_view key)>& is_erased) {

@@ -18,9 +18,11 @@ struct LocalServer;
 class MemoryForecast {
  public:
   // `owned` has the slots of each node. Only the keys within the filter count.
-  MemoryForecast(const std::vector<SlotSet>& owned, const KeyFilter& filter, int databases);
+  MemoryForecast(cluster::HashPrefixes source_prefixes, cluster::HashPrefixes target_prefixes,
+                 const std::vector<SlotSet>& owned, const KeyFilter& filter, int databases);
   ~MemoryForecast();
 
+  const cluster::HashPrefixes& source_prefixes() const { return source_prefixes_; }
   void Add(const Batch& batch);
   struct Peaks {
     Footprint of_all, of_unmovable;  // the moments with the most bytes, and with the most that cannot move to a disk
@@ -36,6 +38,7 @@ class MemoryForecast {
   void Count(int db, std::string_view key, int64_t sign);
   void EraseIf(const std::function<bool(int db, std::string_view key)>& is_erased);
 
+  const cluster::HashPrefixes source_prefixes_, target_prefixes_;
   const KeyFilter& filter_;
   const std::unique_ptr<LocalServer> server_;
   CommandKeys command_;

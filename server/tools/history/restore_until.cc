@@ -6,6 +6,7 @@
 #include "server/tools/copy/applier.h"
 #include "server/tools/copy/replay_checks.h"
 #include "server/tools/deployment/inventory.h"
+#include "server/tools/deployment/prefix_advice.h"
 #include "server/tools/deployment/shared_functions.h"
 #include "server/tools/history/database_swaps.h"
 #include "server/tools/history/history.h"
@@ -29,7 +30,7 @@ class RestoreUntil {
     report_.Set("time", TimeText(tick_ms_));
     if (!arguments_.only_check)
       if (Error error = OpenTarget()) return error;
-    Rewriter rewriter(arguments_.filter, target_.is_cluster(), progress_);
+    Rewriter rewriter(arguments_.filter, target_, progress_);
     if (Error error = Verify(rewriter)) return error;
     if (arguments_.only_check) {
       report_.Line(fmt::format("{} is valid up to {}", path_, TimeText(tick_ms_)));
@@ -38,6 +39,8 @@ class RestoreUntil {
     if (Error error = OpenTarget()) return error;
     if (last_db_ >= target_.survey().databases)
       return fmt::format("the backup has keys in database {}. Raise databases or cluster-databases", last_db_);
+    if (const std::string warning = WarningOfOtherPrefixes(prefixes_, target_.primaries()); !warning.empty())
+      progress_.Note("Warning: " + warning);
     if (Error error = CheckHasKeys()) return error;
     if (Error error = target_.CheckSize(largest_change_bytes_)) return error;
     if (const Error error = FindRisk())
@@ -70,6 +73,7 @@ class RestoreUntil {
       return BackupIsNewer(series.back(), until_ms);
     if (Error error = timeline.FindFile(until_ms, path_)) return error;
     reader_.emplace(files_, path_);
+    prefixes_ = reader_->ReadHashPrefixes();
     for (Batch batch; tick_ms_ < until_ms && reader_->Next(batch);) {
       if (batch.kind != Batch::Kind::kTick) continue;
       if (batch.number > until_ms) break;
@@ -163,7 +167,8 @@ class RestoreUntil {
     if (!is_empty_)
       if (Error error = permissions_.Run(endpoint_.connector(), target_.primaries(), arguments_.filter)) return error;
     if (!HasMemoryLimit(target_.primaries())) return {};
-    MemoryForecast forecast(target_.survey().owned, arguments_.filter, std::max(last_db_ + 1, kUsualDatabases));
+    MemoryForecast forecast(prefixes_, target_.prefixes(), target_.survey().owned, arguments_.filter,
+                            std::max(last_db_ + 1, kUsualDatabases));
     const auto add = [&](const Batch& batch) {
       forecast.Add(batch);
       return Error();
@@ -194,7 +199,7 @@ class RestoreUntil {
     if (!cut_over_from.empty())
       if (Error error = target_.End()) return error;
     target_.Begin({.stamp = {kRestoreSource, kRestoreSource}, .skips_failures = true});
-    Applier applier(target_, rewriter, arguments_.filter, progress_, /*target_is_empty=*/true);
+    Applier applier(target_, prefixes_, rewriter, arguments_.filter, progress_, /*target_is_empty=*/true);
     // Old keys go first, because they may not fit beside the restored ones.
     if (!is_empty_) {
       progress_.Note("Deleting " + OldData());
@@ -220,6 +225,7 @@ class RestoreUntil {
   persistence::PosixFileSystem files_;
   std::string path_;
   std::optional<LogReader> reader_;  // it stays open, because the retention may delete the file
+  cluster::HashPrefixes prefixes_;   // of the source
   DatabaseSwaps swaps_;
   PermissionCheck permissions_;
   int64_t tick_ms_ = 0;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 
-#include "cluster/base/slot.h"
 #include "server/store/arena.h"
 #include "server/values/type_descriptor.h"
 
@@ -49,7 +48,8 @@ uint64_t Contents::DocumentBytes(const persistence::RdbRecord& record, const sto
   return is_document ? record.entry.key.size() + object->MemoryBytes() : 0;
 }
 
-void Contents::Add(const persistence::RdbRecord& record, const store::Object* object, KeyEncoder& encoder) {
+void Contents::Add(cluster::Slot slot, const persistence::RdbRecord& record, const store::Object* object,
+                   KeyEncoder& encoder) {
   const std::string_view key = record.entry.key;
   const uint64_t bytes = object != nullptr ? object->MemoryBytes() : record.value.size();
   ++keys;
@@ -57,7 +57,7 @@ void Contents::Add(const persistence::RdbRecord& record, const store::Object* ob
   longest_argument = std::max<uint64_t>(longest_argument, key.size());
   if (std::cmp_greater(bytes, largest_value.bytes)) largest_value = Footprint::OfKey(object, bytes, bytes, 0);
 
-  Load& load = slot_loads[cluster::SlotOf(key)];
+  Load& load = slot_loads[slot];
   ++load.keys;
   const uint64_t entry_bytes =
       kEntryOverheadBytes + key.size() + (record.entry.expiry_ms != persistence::kNoExpiry ? kExpiryBytes : 0);

@@ -31,8 +31,8 @@ struct TypeSample {
 };
 
 struct Contents {
-  // `object` is null for a string.
-  void Add(const persistence::RdbRecord& record, const store::Object* object, KeyEncoder& encoder);
+  // `slot` is that on the target. `object` is null for a string.
+  void Add(cluster::Slot slot, const persistence::RdbRecord& record, const store::Object* object, KeyEncoder& encoder);
   Load LoadOf(const cluster::SlotSet& slots) const;
   // The bytes that Add counts in `document_bytes`.
   static uint64_t DocumentBytes(const persistence::RdbRecord& record, const store::Object* object);

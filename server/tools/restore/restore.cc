@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <deque>
 
-#include "cluster/base/slot.h"
+#include "persistence/rdb/rdb_writer.h"
 #include "server/all_types.h"
 #include "server/base/clock.h"
 #include "server/config/options.h"
@@ -14,6 +14,7 @@
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/rdb_file.h"
 #include "server/tools/backup/shared_settings.h"
+#include "server/tools/deployment/prefix_advice.h"
 #include "server/tools/deployment/shared_functions.h"
 #include "server/tools/restore/key_writer.h"
 #include "server/tools/restore/overlaps.h"
@@ -47,6 +48,8 @@ class Restore {
     if (!arguments_.only_check)
       if (Error error = Connect()) return error;
     if (Error error = VerifyFiles()) return error;
+    if (const cluster::HashPrefixes& prefixes = sources_.front().prefixes; !prefixes.empty())
+      progress_.Note("The backup's cluster had the cluster-hash-prefixes " + prefixes.Description());
     report_.Set("keys", contents_.keys);
     report_.Set("expired_keys", contents_.expired_keys);
     report_.Set("function_libraries", definitions_.libraries());
@@ -73,6 +76,7 @@ class Restore {
 
   Error Connect() {
     if (Error error = target_.Connect()) return error;
+    prefixes_ = target_.primaries().hash_prefixes();
     const std::string data = target_.DescribeData();
     deletes_data_ = !data.empty();
     if (data.empty() || arguments_.overwrite) return {};
@@ -136,13 +140,15 @@ class Restore {
   }
 
   Error Verify(size_t file, Overlaps& overlaps) {
-    const Source& source = sources_[file];
+    Source& source = sources_[file];
     progress_.Note("Verifying " + source.path);
     KeyEncoder encoder(target_.encoding());
     bool has_foreign_keys = false;
     const auto examine = [&](const RdbRecord& record, const store::Object* object) -> Error {
       if (sources_.size() > 1) overlaps.Add(file, record);
       if (!IsKey(record)) {
+        if (record.kind == RdbRecord::Kind::kAux && record.name == persistence::kHashPrefixesAux)
+          source.prefixes = cluster::HashPrefixes::Parse(record.value).value_or(cluster::HashPrefixes());
         const Error error = definitions_.Add(record);
         return error ? fmt::format("{}: {}", source.path, error.text()) : "";
       }
@@ -150,9 +156,9 @@ class Restore {
         ++contents_.expired_keys;
         return {};
       }
-      has_foreign_keys |= !source.slots[cluster::SlotOf(record.entry.key)];
-      contents_.Add(record, object, encoder);
-      split_rules_.Add(record, object);
+      has_foreign_keys |= !source.slots[source.prefixes.SlotOf(record.entry.key)];
+      contents_.Add(prefixes_.SlotOf(record.entry.key), record, object, encoder);
+      split_rules_.Add(prefixes_, record, object);
       return {};
     };
     Sha256 sha256;
@@ -208,6 +214,8 @@ class Restore {
       findings_.objections.emplace_back(
           "the backup has no keys to restore. With --accept-risks, the target is only emptied");
     into_cluster_ = target_.primaries().reached.front().in_cluster();
+    if (std::string warning = WarningOfOtherPrefixes(sources_.front().prefixes, target_.primaries()); !warning.empty())
+      findings_.warnings.push_back(std::move(warning));
     if (const std::string rules = split_rules_.Objection(); into_cluster_ && !rules.empty())
       findings_.objections.push_back(rules);
     if (Error error = ReportFindings()) return error;
@@ -277,9 +285,9 @@ class Restore {
 
   Error WriteKeys(size_t file, const SlotSet& slots, KeyWriter& writer) {
     const auto write = [&](const RdbRecord& record, store::Object* object) -> Error {
-      if (!slots[cluster::SlotOf(record.entry.key)]) return {};
+      if (!slots[sources_[file].prefixes.SlotOf(record.entry.key)]) return {};
       ++sent_;
-      if (into_cluster_) SplitRules::RemoveFrom(record, object);
+      if (into_cluster_) SplitRules::RemoveFrom(prefixes_, record, object);
       return writer.Write(record, object);
     };
     if (Error error = ReadKeys(file, write)) return error;
@@ -310,6 +318,7 @@ class Restore {
   // They stay open, because a file may be replaced meanwhile. FLUSHALL does that to the target's own dump.rdb.
   std::deque<FileReader> files_;
   std::vector<size_t> with_foreign_keys_;  // the files with keys outside their slots
+  cluster::HashPrefixes prefixes_;         // of the target
   Contents contents_;
   Definitions definitions_{options_.config()};
   SplitRules split_rules_;

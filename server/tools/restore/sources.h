@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/base/hash_prefixes.h"
 #include "protocol/error.h"
 #include "server/tools/backup/coverage.h"
 
@@ -14,8 +15,9 @@ struct Source {
   std::string sha256 = {};  // empty if unknown
   // Those that its node owned. A file of `redis-cli --cluster backup` may also have keys of slots that were moving.
   SlotSet slots = ~SlotSet();
-  std::string backup = {};  // the directory whose MANIFEST or nodes.json lists the file
-  bool is_named = false;    // on the command line
+  std::string backup = {};              // the directory whose MANIFEST or nodes.json lists the file
+  bool is_named = false;                // on the command line
+  cluster::HashPrefixes prefixes = {};  // known once the file has been read
 };
 
 struct Findings {

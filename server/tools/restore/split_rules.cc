@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "cluster/base/slot.h"
 #include "protocol/split_args.h"
 #include "server/status/units.h"
 #include "server/types/time_series/series.h"
@@ -16,17 +15,21 @@ bool IsSeries(const store::Object* object) {
   return object != nullptr && object->type_name() == time_series::kType.name;
 }
 
-bool InDifferentSlots(std::string_view a, std::string_view b) { return cluster::SlotOf(a) != cluster::SlotOf(b); }
+bool InDifferentSlots(const cluster::HashPrefixes& prefixes, std::string_view a, std::string_view b) {
+  return prefixes.SlotOf(a) != prefixes.SlotOf(b);
+}
 
 }  // namespace
 
-void SplitRules::Add(const persistence::RdbRecord& record, const store::Object* object) {
+void SplitRules::Add(const cluster::HashPrefixes& prefixes, const persistence::RdbRecord& record,
+                     const store::Object* object) {
   if (!IsSeries(object)) return;
   const auto& series = static_cast<const Series&>(*object);
   const std::string_view key = record.entry.key;
   for (const time_series::Rule& rule : series.rules)
-    if (InDifferentSlots(key, rule.destination)) named_by_sources_.emplace(record.database, key, rule.destination);
-  if (series.source && (!series.has_known_source() || InDifferentSlots(*series.source, key)))
+    if (InDifferentSlots(prefixes, key, rule.destination))
+      named_by_sources_.emplace(record.database, key, rule.destination);
+  if (series.source && (!series.has_known_source() || InDifferentSlots(prefixes, *series.source, key)))
     named_by_destinations_.emplace(record.database, *series.source, key);
 }
 
@@ -49,20 +52,23 @@ std::string SplitRules::Objection() const {
       status::Counted(count, "compaction rule"), names);
 }
 
-bool SplitRules::AreIn(const persistence::RdbRecord& record, const store::Object* object) {
+bool SplitRules::AreIn(const cluster::HashPrefixes& prefixes, const persistence::RdbRecord& record,
+                       const store::Object* object) {
   if (!IsSeries(object)) return false;
   const auto& series = static_cast<const Series&>(*object);
-  const auto is_split = [&](std::string_view other) { return InDifferentSlots(record.entry.key, other); };
+  const auto is_split = [&](std::string_view other) { return InDifferentSlots(prefixes, record.entry.key, other); };
   return std::ranges::any_of(series.rules, is_split, &time_series::Rule::destination) ||
          (series.has_known_source() && is_split(*series.source));
 }
 
-void SplitRules::RemoveFrom(const persistence::RdbRecord& record, store::Object* object) {
+void SplitRules::RemoveFrom(const cluster::HashPrefixes& prefixes, const persistence::RdbRecord& record,
+                            store::Object* object) {
   if (!IsSeries(object)) return;
   auto& series = static_cast<Series&>(*object);
   const std::string_view key = record.entry.key;
-  std::erase_if(series.rules, [key](const time_series::Rule& rule) { return InDifferentSlots(key, rule.destination); });
-  if (series.has_known_source() && InDifferentSlots(*series.source, key)) series.source.reset();
+  std::erase_if(series.rules,
+                [&](const time_series::Rule& rule) { return InDifferentSlots(prefixes, key, rule.destination); });
+  if (series.has_known_source() && InDifferentSlots(prefixes, *series.source, key)) series.source.reset();
 }
 
 }  // namespace tessera::tools

@@ -6,6 +6,7 @@
 #include <string>
 #include <tuple>
 
+#include "cluster/base/hash_prefixes.h"
 #include "persistence/rdb/rdb_reader.h"
 #include "server/store/entry.h"
 
@@ -14,12 +15,14 @@ namespace tessera::tools {
 // These functions ignore values that are not time series, and null.
 class SplitRules {
  public:
-  void Add(const persistence::RdbRecord& record, const store::Object* object);
+  void Add(const cluster::HashPrefixes& prefixes, const persistence::RdbRecord& record, const store::Object* object);
   // Names the rules. Empty if there are none.
   std::string Objection() const;
-  static bool AreIn(const persistence::RdbRecord& record, const store::Object* object);
+  static bool AreIn(const cluster::HashPrefixes& prefixes, const persistence::RdbRecord& record,
+                    const store::Object* object);
   // Otherwise such a rule would work only until one of its slots moves.
-  static void RemoveFrom(const persistence::RdbRecord& record, store::Object* object);
+  static void RemoveFrom(const cluster::HashPrefixes& prefixes, const persistence::RdbRecord& record,
+                         store::Object* object);
 
  private:
   using Link = std::tuple<uint32_t, std::string, std::string>;  // the database, the source and the destination

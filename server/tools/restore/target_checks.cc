@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <set>
 
-#include "cluster/base/slot.h"
 #include "protocol/request_writer.h"
 #include "protocol/split_args.h"
 #include "server/status/units.h"
@@ -26,7 +25,7 @@ std::string ProbeKeyOf(const Primary& node) {
   std::string key;
   for (int i = 0; i < (node.view.owned.any() ? kAttemptsMax : 1); ++i) {
     key = fmt::format("{}{}\x01", kProbeKey, i);
-    const cluster::Slot slot = cluster::SlotOf(key);
+    const cluster::Slot slot = node.hash_prefixes.SlotOf(key);
     if (node.view.owned[slot] && !node.view.migrating.contains(slot)) break;
   }
   return key;

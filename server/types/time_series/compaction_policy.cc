@@ -8,7 +8,6 @@
 
 #include <vector>
 
-#include "cluster/base/slot.h"
 #include "protocol/ascii.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/variable.h"
@@ -79,13 +78,13 @@ bool CreateSeriesWithRules(CommandContext& ctx, std::string_view key, const Give
   std::string prefix(key);
   if (!rules.empty() && ctx.services.cluster != nullptr && !IsReplay(ctx.session)) {
     // A destination must be in the slot of its source, and its name may be taken on the node that the slot comes from.
-    const size_t open = key.find('{'), close = key.find('}', open);
-    if (close == std::string_view::npos || close == open + 1) {
+    if (ctx.services.keyspace.hash_prefixes().TagOf(key).empty()) {
       if (key.empty() || key.find('}') != std::string_view::npos)
         return refuse("ERR TSDB: with ts-compaction-policy, this key needs a hash tag");
       prefix = fmt::format("{{{}}}", key);
     }
-    if (ctx.services.cluster->core().ImportingFrom(cluster::SlotOf(key)) != nullptr) return refuse(kLinkInTransit);
+    if (ctx.services.cluster->core().ImportingFrom(ctx.services.keyspace.SlotOf(key)) != nullptr)
+      return refuse(kLinkInTransit);
   }
   if (!TryCreateSeries(ctx, key, given)) return refuse(kOutOfMemory);
   for (const DefaultRule& rule : rules) CreateDestination(ctx, key, prefix, given.labels.value_or(Labels()), rule);

@@ -52,10 +52,10 @@ bool HasLinkInTransit(CommandContext& ctx, std::string_view key, const Series& s
 bool HasLinkInTransit(const Services& services, int db, std::string_view key, const Series& series) {
   if ((series.rules.empty() && !series.source) || services.cluster == nullptr) return false;
   const cluster::Core& core = services.cluster->core();
-  const cluster::Slot slot = cluster::SlotOf(key);
+  const cluster::Slot slot = services.keyspace.SlotOf(key);
   if (core.MigratingTo(slot) == nullptr && core.ImportingFrom(slot) == nullptr) return false;
   const auto is_away = [&](const std::string& other) {
-    return cluster::SlotOf(other) == slot && !services.keyspace.db(db).Peek(other);
+    return services.keyspace.SlotOf(other) == slot && !services.keyspace.db(db).Peek(other);
   };
   return (series.has_known_source() && is_away(*series.source)) ||
          std::ranges::any_of(series.rules, is_away, &Rule::destination);
