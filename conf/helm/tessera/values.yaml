@@ -11,6 +11,8 @@ cluster:
   replicasPerShard: 1
   # Adds the Service NAME-proxy, on which the whole cluster looks like one standalone server.
   proxy: false
+  # Key prefixes that act as hash tags, such as ["bull:*:"]. They cannot be changed later. See docs/reference/hash-prefixes.md.
+  hashPrefixes: []
 
 # A pod that does not respond for this long is replaced as the primary.
 nodeTimeoutMilliseconds: 5000

@@ -186,6 +186,12 @@ def test_the_proxy_service_leads_to_proxy_port():
         assert ("Service", "tessera-proxy") not in without and "proxy-port" not in without["ConfigMap", "tessera"]
 
 
+def test_hash_prefixes_reach_the_configuration():
+    objects = render({"architecture": "cluster", "cluster": {"hashPrefixes": ["wp:", "bull:*:"]}})
+    contains(objects["ConfigMap", "tessera"], "cluster-hash-prefixes bull:*: wp:\n")
+    contains(objects["StatefulSet", "tessera"], 'tessera/hash-prefixes: "bull:*: wp:"')
+
+
 def test_only_changes_that_a_pod_cannot_apply_restart_it():
     def pod(**changes):
         values = merged(
@@ -251,6 +257,7 @@ def test_bad_values_are_refused_with_the_reason():
         ({"replica": {"replicaCount": 3}}, "replica"),
         ({"architecture": "replication", "replicaCount": 2}, "replicaCount"),
         ({"architecture": "cluster", "cluster": {"shards": 1}}, "at least 3 pods"),
+        ({"architecture": "cluster", "cluster": {"hashPrefixes": ["bull:*"]}}, "hashPrefixes"),
         (SYNCHRONOUS, "needs a replica"),
         ({"tls": {"enabled": True}}, "needs tls.existingSecret"),
         ({"backup": {"enabled": True}}, "needs backup.existingClaim"),

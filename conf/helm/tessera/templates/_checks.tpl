@@ -50,7 +50,7 @@
 {{- fail "With externalAccess, clients and backups may arrive from the machines' addresses. Add those as an ipBlock to networkPolicy.clientsFrom." -}}
 {{- end -}}
 {{- end -}}
-{{- $owned := "port|tls-port|(metrics|sentinel|primary|replica|cluster)-port|dir|dbfilename|append(file|dir)name|aclfile|requirepass|master(auth|user)|replicaof|slaveof|failover-group(-members)?|cluster-(enabled|shards|replicas-per-shard|seeds|config-file|join-secret)|daemonize" -}}
+{{- $owned := "port|tls-port|(metrics|sentinel|primary|replica|cluster)-port|dir|dbfilename|append(file|dir)name|aclfile|requirepass|master(auth|user)|replicaof|slaveof|failover-group(-members)?|cluster-(enabled|shards|replicas-per-shard|seeds|hash-prefixes|config-file|join-secret)|daemonize" -}}
 {{- with regexFind (printf `(?im)^\s*(%s)\s` $owned) $v.extraConfig -}}
 {{- fail (printf "extraConfig cannot set %s, because the chart does." (trim .)) -}}
 {{- end -}}
@@ -81,6 +81,7 @@ tessera/architecture: {{ .Values.architecture }}
 tessera/copies: {{ include "tessera.copies" . | quote }}
 tessera/persistence: {{ $p.enabled | ternary ($p.existingClaim | default (list $p.size $p.storageClass (join "," $p.accessModes) | compact | join " ")) "none" | quote }}
 tessera/group: {{ eq .Values.architecture "replication" | ternary .Values.sentinel.masterSet "" | quote }}
+tessera/hash-prefixes: {{ include "tessera.hashPrefixes" . | quote }}
 tessera/tls: {{ quote .Values.tls.enabled }}
 tessera/nodes: "{{ with include "tessera.nodesPassword" . }}{{ sha256sum . }}{{ end }}"
 tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
@@ -136,6 +137,10 @@ tessera/pod: {{ include "tessera.pod" . | fromYaml | toJson | sha256sum }}
 
 {{- if $changed.architecture -}}
 {{- fail (printf "The architecture cannot change from %s to %s, because the pods could not use their data. Install a second release, and restore a backup into it." (get $old "tessera/architecture") .Values.architecture) -}}
+{{- end -}}
+{{- /* A release without the annotation has no prefixes. */ -}}
+{{- if ne (get $old "tessera/hash-prefixes") (get $new "tessera/hash-prefixes") -}}
+{{- fail (printf "cluster.hashPrefixes cannot change from %q to %q, because keys would change their slots. Install a second release, and copy the data into it." (get $old "tessera/hash-prefixes") (get $new "tessera/hash-prefixes")) -}}
 {{- end -}}
 {{- if $changed.group -}}
 {{- fail (printf "sentinel.masterSet cannot change from %s to %s, because the pods' files belong to that group. Install a second release, and restore a backup into it." (get $old "tessera/group") .Values.sentinel.masterSet) -}}

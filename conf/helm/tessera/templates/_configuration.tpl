@@ -33,6 +33,9 @@ cluster-voters all
 {{- if .Values.cluster.proxy }}
 proxy-port 6380
 {{- end }}
+{{- with include "tessera.hashPrefixes" . }}
+cluster-hash-prefixes {{ . }}
+{{- end }}
 cluster-seeds {{ include "tessera.fullname" . }}-nodes.{{ include "tessera.domain" . }}
 {{- if not .Values.persistence.enabled }}
 # A new pod has no data, so waiting for a lost shard would keep the cluster down for good.
@@ -52,6 +55,10 @@ min-sync-replicas {{ int $sync.minReplicas }}
 {{- end }}
 {{- end -}}
 
+{{- define "tessera.hashPrefixes" -}}
+{{- if eq .Values.architecture "cluster" }}{{ .Values.cluster.hashPrefixes | default list | uniq | sortAlpha | join " " }}{{ end -}}
+{{- end -}}
+
 {{/* 90% of a volume's size. A file system needs space of its own, and a pod is evicted if its emptyDir exceeds the limit. */}}
 {{- define "tessera.tieringMaxSize" -}}
 {{- $unit := get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (regexFind `\D+` .) -}}
@@ -63,7 +70,7 @@ min-sync-replicas {{ int $sync.minReplicas }}
 {{- $directives := "include|loadmodule|rename-command" -}}
 {{- $listeners := "tls-.*|(metrics-)?bind|((metrics|sentinel|primary|replica|proxy|cluster)-)?port|proxy-port-shared|unixsocket.*|tcp-backlog|socket-mark-id|(repl-)?mptcp|rdma-.*" -}}
 {{- $files := "dir|dbfilename|append(file|dir)name|backupdirname|tiering-(dir|stress)|preload-file|aclfile|logfile|pidfile|rdbchecksum|syslog-.*" -}}
-{{- $nodes := "replicaof|slaveof|failover-(group.*|witness)|cluster-(enabled|config-file|databases|seeds|join-secret-file|slot-stats-enabled)" -}}
+{{- $nodes := "replicaof|slaveof|failover-(group.*|witness)|cluster-(enabled|config-file|databases|hash-prefixes|seeds|join-secret-file|slot-stats-enabled)" -}}
 {{- $process := "daemonize|supervised|databases|redis-version|enable-.*|lua-enable-.*|.*cpulist|always-show-logo|disable-thp|set-proc-title|hash-seed|io-threads-do-reads|forkless-infrastructure-enabled|json-auto-create-deep-paths|search-multi-text-slop|ts-num-threads" -}}
 {{- $obsolete := "events-per-io-thread|gopher-enabled|list-max-ziplist-(entries|value)|lua-replicate-commands" -}}
 ^({{ list $directives $listeners $files $nodes $process $obsolete | join "|" }})$
