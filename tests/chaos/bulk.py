@@ -1,15 +1,17 @@
-"""Events that copy much data: large values on slow links, backup and restore."""
+"""Events that copy much data: large values on slow links, backup, restore and copy."""
 
 import contextlib
 import os
 
 from support.cluster_tool import start_tool
+from support.copies import EqualShards, Follower
 from support.large_values import digests, write_large_values
 from support.process import temporary_directory
 from support.resp import Error
+from support.wait import TimedOut
 
 from . import faults
-from .contents import differences
+from .contents import differences, read_contents
 from .migration import AtomicMove, KeyMove
 from .node import DISK_MEGABYTES, wait_for
 from .setup import NODE_TIMEOUT_MS
@@ -161,6 +163,32 @@ def restore_into_a_shard_that_refuses_writes(world):
     primary.configure(min_replicas_to_write=0)
     assert failure is not None, "the restore has succeeded"
     _assert_data(world, data, f"after a restore that failed with {failure}")
+    world.workload.resume()
+
+
+def copy_through_failover(world):
+    """The target has other hash prefixes, so the slots of the two sides do not correspond."""
+    setup = world.setup
+    target = EqualShards(setup.server, 2, cluster_databases=setup.databases, cluster_hash_prefixes="queue:")
+    login = "{}:{}@".format(*setup.login) if setup.login else ""
+    source = f"redis://{login}{_any_address(world).address}"
+    arguments = [word.replace("--", "--from-", 1) if word.startswith("--") else word for word in setup.tool_arguments()]
+    world.note("tessera-cluster copy --follow")
+    follower = Follower(setup.server, "copy", "--from", source, *arguments, "--to", target.source.address).reports()
+    faults.die(world, world.any_primary())
+    world.check()
+    world.workload.pause()
+    expected = world.invariants.read_all()
+
+    def wrong_keys():
+        first, second = (read_contents(node, setup.databases, setup.exact_streams, True) for node in target.servers)
+        return differences(expected, "source", first | second, "target")
+
+    with contextlib.suppress(TimedOut):
+        wait_for(lambda: not wrong_keys(), "", interval_s=0.5)
+    assert not (texts := wrong_keys()), "\n".join([f"{len(texts)} keys are wrong in the copy:", *texts[:5], follower.output()])
+    for process in (follower, *target.servers):
+        process.kill()
     world.workload.resume()
 
 

@@ -388,6 +388,7 @@ EVENTS = {
     "backup-under-writes": Event(bulk.backup_under_writes),
     "backup-and-restore": Event(bulk.backup_and_restore),
     "refused-restore": Event(bulk.restore_into_a_shard_that_refuses_writes),
+    "copy-through-failover": Event(bulk.copy_through_failover, declared="only"),
     "change-of-shape": Event(reshaping.change_of_shape, declared="only"),
     "fault-in-change-of-shape": Event(reshaping.fault_in_change_of_shape, declared="only"),
     "lost-replica-in-shrink": Event(reshaping.lost_replica_in_shrink, declared="only"),

@@ -75,8 +75,12 @@ class _Probe(Background):
             for request, must_succeed in self._requests():
                 with _answered(request, self):
                     reply = client(*request)
-                if must_succeed and isinstance(reply, Error) and reply.code not in _REDIRECTIONS:
+                if must_succeed and isinstance(reply, Error) and not self._redirects(request, reply):
                     self._note_failure(f"{request}: {reply}")
+
+    def _redirects(self, request: list[str], reply: Error) -> bool:
+        has_hash_prefix = self._node.setup.hash_prefixes and "{" not in request[1]
+        return reply.code in _REDIRECTIONS or (reply.code == "ASK" and has_hash_prefix and not self._proxy)
 
     def _note_failure(self, text: str) -> None:
         self.good_since, self.last_failure = time.monotonic(), text

@@ -22,8 +22,8 @@ SETTINGS = {
 BRIEF_EVENTS = " ".join(name for name in EVENTS if not name.startswith("lasting-"))
 RUNS = {
     "cluster": "--seed 4 --shape cluster --set min_sync_replicas=none",
-    "declared": "--seed 1 --shape declared --set shards=3 replicas=1 spares=2 min_sync_replicas=1"
-    " --events change-of-shape lost-replica-in-shrink drain backup-and-restore",
+    "declared": "--seed 1 --shape declared --set shards=3 replicas=1 spares=2 min_sync_replicas=1 hash_prefixes=1"
+    " --events change-of-shape lost-replica-in-shrink drain backup-and-restore copy-through-failover",
     "standalone": f"--seed 2 --shape standalone --events {BRIEF_EVENTS} lasting-hung-disk",
     "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary shared-settings-while-down",
     "hosts": "--seed 5 --shape cluster --set shards=5 replicas=1 --events lost-host",

@@ -14,6 +14,7 @@ from .arguments import DATABASES
 NODE_TIMEOUT_MS = 2000
 PEER_VARIABLES = {"redis": "TESSERA_REDIS_8", "valkey": "TESSERA_VALKEY"}
 SHAPES = ("cluster", "all-voters", "declared", "group", "standalone")
+HASH_PREFIX = "queue:*:"
 _PASSWORD = "secret"
 
 
@@ -47,6 +48,7 @@ class Setup:
     zones: int = 0
     min_sync_replicas: int = None  # None: replication is asynchronous
     megabits: int = None  # of each node's link; None: unlimited
+    hash_prefixes: bool = False  # most keys get their slots from HASH_PREFIX
     options: dict = field(default_factory=dict)
 
     @classmethod
@@ -103,6 +105,7 @@ class Setup:
             "maxmemory": chance.choice((0, "1gb")),
             "maxmemory-policy": chance.choice(("noeviction", "allkeys-lru", "volatile-lfu")),
         }
+        self.hash_prefixes = self.declared and chance.random() < 0.5
 
     @property
     def synchronous(self):
@@ -137,6 +140,7 @@ class Setup:
         return (
             f"{shape}, peer {self.peer}, shards {self.shards}, replicas {self.replicas}, spares {self.spares}, zones {self.zones}, "
             f"min-sync-replicas {self.min_sync_replicas}, Mbit/s {self.megabits}, databases {self.databases}, "
+            f"hash prefixes {HASH_PREFIX if self.hash_prefixes else None}, "
             f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, search-workers {self.search_workers}, "
             f"{'constant' if self.compacts else 'normal'} compaction, values {'on disk' if self.tiers else 'in memory'}, "
             f"{'all' if self.offloads else 'long'} commands offloaded, {options}"
@@ -147,7 +151,8 @@ class Setup:
         if not self.cluster:
             return {"databases": self.databases}
         # Without a peer, proxy-port gives the cluster its databases.
-        return {"cluster-enabled": "yes", **({"databases": self.databases} if self.databases > 1 else {})}
+        options = {"cluster-enabled": "yes", **({"databases": self.databases} if self.databases > 1 else {})}
+        return options | ({"cluster-hash-prefixes": HASH_PREFIX} if self.hash_prefixes else {})
 
     def tool_arguments(self):
         """For tessera-cluster. It reads the password from its environment."""

@@ -15,9 +15,21 @@ from .mix import Mix
 from .node import PATIENCE_S, wait_for
 from .residents import QUERIES, is_complete
 from .router import Router, Unknown
+from .setup import HASH_PREFIX
+
+
+def _one_in_each_third(pattern):
+    texts = (pattern.replace("*", str(number)) for number in itertools.count())
+    return [next(text for text in copy if key_slot(text) * 3 // SLOTS == third) for third, copy in enumerate(itertools.tee(texts, 3))]
+
+
+def use_hash_prefixes():
+    """Call it before the run starts. One real hash tag stays, because the patterns of SORT need one."""
+    TAGS[1:] = _one_in_each_third(HASH_PREFIX)[1:]
+
 
 # One hash tag in each third of the slots: few slots, so that each of them holds every type.
-TAGS = [next(tag for tag in map("{{{}}}".format, itertools.count()) if key_slot(tag) * 3 // SLOTS == third) for third in range(3)]
+TAGS = _one_in_each_third("{*}")
 # Errors that promise that a write was not executed.
 _REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "READONLY", "MASTERDOWN", "LOADING", "MISCONF", "OOM", "NOREPLICAS", "EXECABORT")
 # Only the node that has executed a write can excuse its loss, and a client of proxy-port does not see which one that is.

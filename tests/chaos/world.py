@@ -16,7 +16,7 @@ from .history import Excuse
 from .invariants import Allowances, Invariants
 from .mix import Vocabulary
 from .node import wait_for
-from .workload import TAGS, Workload
+from .workload import TAGS, Workload, use_hash_prefixes
 
 
 def _vocabulary(setup):
@@ -37,6 +37,8 @@ class World:
         self.network = Network(setup.nodes) if isolated else None
         for host in self.network.hosts if isolated and setup.megabits else ():
             self.network.throttle(host, setup.megabits)
+        if setup.hash_prefixes:
+            use_hash_prefixes()
         self.deployment = shape(setup, logs, self.network)
         self.workload = Workload(seed, setup, self.deployment.nodes, _vocabulary(setup))
         self.invariants = Invariants(self.deployment, self.workload, random.Random(f"{seed}:invariants"))

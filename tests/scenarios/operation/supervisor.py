@@ -110,7 +110,8 @@ def maxmemory_of(cluster, node):
 
 def test_nodes_share_the_port_and_are_restarted(options):
     metrics_port = free_ports_in_a_row(2)
-    cluster = Supervisor(options, TESSERA_SHARDS="2").start("--", "--maxmemory", "200mb", "--metrics-port", metrics_port)
+    cluster = Supervisor(options, TESSERA_SHARDS="2", TESSERA_HASH_PREFIXES="wp: bull:*:")
+    cluster.start("--", "--maxmemory", "200mb", "--metrics-port", metrics_port)
     write_data(cluster.connect())
     cluster.wait_for_shape(2)
     entries = {cluster.connect().ok("CONFIG", "GET", "port")[1] for _ in range(40)}
@@ -118,6 +119,7 @@ def test_nodes_share_the_port_and_are_restarted(options):
     equal([maxmemory_of(cluster, node) for node in (1, 2)], [100 << 20] * 2)
     equal(cluster.connect().ok("CONFIG", "GET", "bind")[1], b"127.0.0.1 -::1")
     equal(get(metrics_port + 1, "/healthz")[0], 200)
+    equal(cluster.connect(2).info("cluster")["cluster_hash_prefixes"], "bull:*: wp:")
 
     Supervisor(options).start("--shards", 1, "--data", cluster.directory).ends_with(1, "another cluster is running")
     Supervisor(options).start("--shards", 1, "--port", cluster.port).ends_with(1, f"cannot listen on port {cluster.port}")
