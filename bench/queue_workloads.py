@@ -1,4 +1,4 @@
-"""The workloads of bench/queues. They imitate the keys and round trips of three job queues, with scripts of our own."""
+"""The workloads of bench/queues. Most imitate the keys and round trips of three job queues, with scripts of our own."""
 
 import hashlib
 from dataclasses import dataclass
@@ -15,6 +15,8 @@ class Workload:
     scripts: list[str]
     cycle: list[list[Command]]  # the commands of each round trip
     jobs_per_cycle: int = 1
+    program: str | None = None  # in JavaScript; it runs in place of the cycle
+    hash_prefixes: str | None = None  # of the cluster
 
 
 def payload(job_id: str, attempts: int = 0) -> str:
@@ -108,4 +110,8 @@ def bullmq() -> Workload:
     return Workload("BullMQ without a hash tag", keys, [add, take, finish], cycle)
 
 
-WORKLOADS = {"sidekiq": sidekiq(), "laravel": laravel(), "bullmq": bullmq()}
+def bullmq_with_rule() -> Workload:
+    return Workload("BullMQ itself, with the rule `bull:*:`", ["bull:mail:"], [], [], program="bullmq_jobs.js", hash_prefixes="bull:*:")
+
+
+WORKLOADS = {"sidekiq": sidekiq(), "laravel": laravel(), "bullmq": bullmq(), "bullmq-rule": bullmq_with_rule()}
