@@ -189,6 +189,7 @@ def copy_through_failover(world):
     assert not (texts := wrong_keys()), "\n".join([f"{len(texts)} keys are wrong in the copy:", *texts[:5], follower.output()])
     for process in (follower, *target.servers):
         process.kill()
+    os.truncate(follower.path, 0)  # it would be printed after the run's summary
     world.workload.resume()
 
 

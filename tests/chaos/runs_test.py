@@ -114,7 +114,7 @@ def test_an_hour_of_seeds(options):
             break
         done = run(options, f"--seed {seed} {peer} --rounds {options.rounds}")
         if done.returncode in (0, SKIPPED):
-            print(f"seed {seed} {peer}: {done.stdout.splitlines()[-1]}", flush=True)
+            print(f"seed {seed} {peer}: {done.stdout.strip().splitlines()[-1]}", flush=True)
         else:
             failed.append(seed)
             print(f"seed {seed} {peer}: FAILED{done.stdout.partition('--- FAILED')[2] or done.stdout}", flush=True)
