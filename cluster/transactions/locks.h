@@ -1,5 +1,6 @@
 // The locks on the slots of one shard. A request gets all its slots at once, and does not overtake an earlier request
 // that it conflicts with. So no request starves, and requests that visit the shards in one order cannot deadlock.
+// Requests without a common database do not conflict.
 //
 // A slow node must delay only the requests that need it. So there are three exceptions for late requests:
 //   1. A turn that has waited for long goes first. It then waits only for the present holders.
@@ -25,16 +26,22 @@ enum class Mode : uint8_t {
   kDrain,  // the same, and the slot may migrate
 };
 
+// A set of databases. Those whose numbers differ by 64 share a bit.
+using Databases = uint64_t;
+inline constexpr Databases kAllDatabases = UINT64_MAX;
+constexpr Databases OnlyDatabase(int db) { return Databases{1} << (db % 64); }
+
 class Locks {
  public:
   // It must stay in place until it is removed.
   struct Request {
     std::vector<Slot> slots = {};
     Mode mode = Mode::kRead;
-    uint64_t owner = 0;    // for the caller
-    uint64_t route = 0;    // it is the same for transactions that need the same nodes; 0: unknown
-    bool is_turn = false;  // of ordinary commands, which hold it only for a moment
-    uint64_t number = 0;   // in the order of arrival
+    uint64_t owner = 0;                   // for the caller
+    uint64_t route = 0;                   // it is the same for transactions that need the same nodes; 0: unknown
+    Databases databases = kAllDatabases;  // it may get more
+    bool is_turn = false;                 // of ordinary commands, which hold it only for a moment
+    uint64_t number = 0;                  // in the order of arrival
     enum class State : uint8_t { kNone, kWaiting, kHeld } state = State::kNone;
     bool is_held() const { return state == State::kHeld; }
   };
@@ -51,16 +58,27 @@ class Locks {
   // Takes all requests that have been held for long, or have waited for long. Returns those that are granted now.
   std::vector<Request*> SetLate(std::span<Request* const> late);
 
-  bool IsHeld(Mode mode) const { return totals_[static_cast<size_t>(mode)] != 0; }
-  bool IsHeld(Mode mode, Slot slot) const { return IsHeld(mode) && held_[slot][static_cast<size_t>(mode)] != 0; }
-  bool IsWanted(Mode mode, Slot slot) const {
-    return !queue_.empty() && waiting_[slot][static_cast<size_t>(mode)] != 0;
-  }
+  bool IsAnyHeld(Mode mode, Databases databases) const;
+  bool IsHeld(Mode mode) const { return IsAnyHeld(mode, kAllDatabases); }
+  bool IsHeld(Mode mode, Slot slot, Databases databases = kAllDatabases) const;
+  bool IsWanted(Mode mode, Slot slot) const;
+  static bool AreInConflict(const Request& first, const Request& second);
   size_t CountWaitingTransactions() const;
 
  private:
   using Counts = std::array<uint32_t, 5>;  // by mode
 
+  // The requests with the same databases.
+  struct Table {
+    Databases databases = 0;
+    size_t requests = 0;                          // without any, it can serve other databases
+    std::vector<Counts> held = {}, waiting = {};  // by slot; empty until the first such request
+    Counts totals = {};                           // of held requests
+  };
+
+  // Gives a new request its number and its table.
+  void Register(Request& request);
+  Table& TableOf(const Request& request);
   static void Count(std::vector<Counts>& counts, const Request& request, int change);
   void CountWaiting(const Request& request, int change);
   // The queue and the slow holders may change only between these two.
@@ -69,8 +87,7 @@ class Locks {
   void FindSlowSlots();
   bool IsFree(const Request& request, bool may_overtake = false) const;
 
-  std::vector<Counts> held_, waiting_;  // by slot; empty until the first request
-  Counts totals_ = {};                  // of held requests
+  std::vector<Table> tables_;
   std::list<Request*> queue_;
   uint64_t last_number_ = 0;
   std::vector<const Request*> slow_;  // held

@@ -89,6 +89,16 @@ bool Participant::TryExtend(const Id& id, const std::vector<Slot>& slots) {
   return locks_.TryExtend(Find(id)->lock, slots);
 }
 
+bool Participant::KeepsWaiting(const Id& id, Millis wait_ms) const {
+  const Locks::Request* lock = HeldLock(id);
+  if (lock == nullptr || now_ - open_.at(id).held_since.value_or(now_) < wait_ms / 8) return false;
+  return std::ranges::any_of(open_, [&](const auto& entry) {
+    const Open& other = entry.second;
+    return other.lock.state == Locks::Request::State::kWaiting &&
+           now_ - other.waiting_since.value_or(now_) >= wait_ms && Locks::AreInConflict(*lock, other.lock);
+  });
+}
+
 void Participant::Renew(const Id& id) {
   if (Open* open = Find(id); open != nullptr && !open->abandoned) open->leased_since.reset();
 }
@@ -102,6 +112,7 @@ Slot Participant::Pin(const Id& id, Slot anchor) {
   Locks::Request& pin = Find(id)->pin;
   if (pin.is_held()) return pin.slots[0];
   pin.slots = {anchor};
+  pin.databases = Find(id)->lock.databases;  // a migration needs all, and this saves a table
   locks_.Force(pin);
   return anchor;
 }

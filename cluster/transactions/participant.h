@@ -65,6 +65,8 @@ class Participant {
   // that has been dropped: the earlier reads may then be outdated.
   bool TryLock(const Id& id, Locks::Request request);
   bool TryExtend(const Id& id, const std::vector<Slot>& slots);
+  // Whether a request has waited for `wait_ms`, and a good part of that for this lock.
+  bool KeepsWaiting(const Id& id, Millis wait_ms) const;
   // The coordinator is making progress, so the lease starts again.
   void Renew(const Id& id);
   const Locks::Request* HeldLock(const Id& id) const;  // null also if the transaction has a record

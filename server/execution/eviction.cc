@@ -307,7 +307,7 @@ Eviction::Found Eviction::EvictRandom() {
     if ((OnlyVolatile() ? db.volatile_count() : db.size()) == 0) continue;
     any = true;
     const store::EntryRef entry = Draw(db);
-    if (!entry || services_.keyspace.IsLocked(entry.key()) || IsSpared(db, entry.key(), i / count)) continue;
+    if (!entry || services_.keyspace.IsLocked(db.index(), entry.key()) || IsSpared(db, entry.key(), i / count)) continue;
     Erase(db, std::string(entry.key()));
     return Found::kYes;
   }
@@ -330,7 +330,7 @@ Eviction::Found Eviction::EvictFromPool(bool awaits_locked_keys) {
       const Candidate best = std::move(pool_.back());
       pool_.pop_back();
       if (best.db >= keyspace.database_count()) continue;
-      if (keyspace.IsLocked(best.key)) {
+      if (keyspace.IsLocked(best.db, best.key)) {
         if (awaits_locked_keys) return Found::kNotYet;
         continue;
       }

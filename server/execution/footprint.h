@@ -76,6 +76,7 @@ struct Footprint {
   std::vector<Key> keys;
   RequestFlags flags = {};
   KeyAccess all_keys = KeyAccess::kNone;  // DBSIZE, FLUSHALL; SCAN promises no snapshot, and does not count
+  std::optional<int> only_database = {};  // of `all_keys`; nothing: any
   // A script may use keys that it does not name. Most wait only for the locks on their declared keys, and are undone
   // if they meet another. Otherwise each script would stop all transactions of the shard.
   KeyAccess script = KeyAccess::kNone, script_for_all_locks = KeyAccess::kNone;

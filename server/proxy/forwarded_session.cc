@@ -239,6 +239,11 @@ std::string ForwardedSession::RefusalOf(Argv argv) {
   if (session_.db >= services_.keyspace.database_count()) return "ERR DB index is out of range";
   if (!conditions_) return {};
   if (conditions_->is_overdue) return OverdueError(Obstacle::Reason::kLock);
+  // A script renews its locks for as long as it runs. It must end before the requests behind it become overdue.
+  const int64_t patience_ms = WaitLimitMs(services_.config.cluster_node_timeout) * 2 / 3;
+  if (conditions_->locking == Directive::kExtendLock &&
+      services_.cluster->transactions().participant().KeepsWaiting(transaction_id_, patience_ms))
+    return std::string(transactions::kKeepsOthersWaiting);
   if (conditions_->cached && argv.size() > 1 && !services_.scripts.Has(argv[1])) return "NOSCRIPT";
   return RefusalBySlots();
 }
@@ -280,7 +285,7 @@ bool ForwardedSession::TakeLock() {
     if (conditions_->waits_since_ms == 0) conditions_->waits_since_ms = links_.loop().now().mono_ms();
     return false;
   }
-  if (conditions_->lock->mode == transactions::Mode::kWrite) shell.FreeMemoryIn(conditions_->lock->slots);
+  if (conditions_->lock->mode == transactions::Mode::kWrite) shell.FreeMemoryIn(*conditions_->lock);
   return true;
 }
 
@@ -318,7 +323,7 @@ bool ForwardedSession::TryLock() {
   transactions::Participant& participant = shell.participant();
   const bool is_granted =
       extends ? participant.TryExtend(transaction_id_, lock.slots) : participant.TryLock(transaction_id_, lock);
-  if (is_granted && writes) shell.FreeMemoryIn(lock.slots);
+  if (is_granted && writes) shell.FreeMemoryIn(lock);
   return is_granted;
 }
 
@@ -450,6 +455,9 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
           cluster::transactions::DecodeSlots(services_.options.debug.cross_slot_locks ? arguments[2] : ""),
           arguments[1] == "w" ? transactions::Mode::kWrite : transactions::Mode::kRead, session_.id,
           arguments.size() > 3 ? NumberIn(arguments[3]) : 0};
+      if (arguments.size() > 4) conditions().lock->databases = NumberIn(arguments[4]);
+      for (const auto& watched : session_.transaction.watched)
+        conditions().lock->databases |= transactions::OnlyDatabase(watched.db);
       break;
     case Directive::kAsking:
       session_.asking = true;

@@ -28,6 +28,7 @@ struct OutboundLink : std::enable_shared_from_this<OutboundLink> {
   bool has_version_3() const { return version >= 3; }
   bool has_version_4() const { return version >= 4; }
   bool has_version_5() const { return version >= 5; }
+  bool has_version_6() const { return version >= 6; }
   bool is_too_old() const { return failure == kTooOld; }  // while it is down
   // Whether a probe has had no answer for so long. The link must be up.
   bool IsSilentFor(int64_t ms) const {

@@ -67,7 +67,7 @@ enum class Directive : char {
   kSettled = 'e',     // slot: reply TRYAGAIN while the slot migrates key by key
   kUnsettled = 'x',   // ignore kSettled
   kSlots = 'd',       // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
-  kLock = 'k',        // id r|w slots [route]: it waits until this transaction has locked them; version 3 has the route
+  kLock = 'k',        // id r|w slots [route [databases]]: it waits for this lock; versions 3 and 6 have the last two
   kTryLock = 't',     // version 2: the same, but it is refused instead of waiting
   kExtendLock = 'T',  // version 2: as kTryLock, for further slots of a lock that is held
   kDelegate = 'G',    // version 2: this node may run the script across shards (delegate.h)

@@ -136,7 +136,7 @@ EntryRef Database::PeekByHash(uint16_t slot, uint64_t hash) const {
   if (IsPastExpiry(entry)) [[unlikely]] {
     switch (keyspace_.expiry_mode()) {
       case ExpiryMode::kDeleteExpired:
-        if (!keyspace_.IsLocked(key.text())) EraseFound(Resolve(key), entry, ChangeKind::kExpired);
+        if (!keyspace_.IsLocked(index_, key.text())) EraseFound(Resolve(key), entry, ChangeKind::kExpired);
         return {};
       case ExpiryMode::kHideExpired:
         if (options.viewer == Viewer::kClient) return {};
@@ -449,7 +449,7 @@ void Database::NoteFeature(const KeyRef& key, const Feature* before, const Featu
   if (!entry) return false;
   const int64_t first_ms = CompressedValues::FirstElementExpiryMs(entry);
   if (first_ms == kNoExpiry || first_ms >= keyspace_.now_ms_) return true;
-  if (keyspace_.expiry_mode() != ExpiryMode::kDeleteExpired || keyspace_.IsLocked(key.text())) return true;
+  if (keyspace_.expiry_mode() != ExpiryMode::kDeleteExpired || keyspace_.IsLocked(index_, key.text())) return true;
   if (!ReadFromDisk(entry).empty()) return true;
   const Editing editing = BeginEdit(key);
   Object* value = editing.object;

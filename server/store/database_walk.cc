@@ -239,7 +239,7 @@ size_t Database::ExpireStep(size_t entry_budget, size_t& cost_budget, bool force
       }
       table.BeginExpirePass();
     }
-    if (keyspace_.IsLocked(static_cast<uint16_t>(pass.slot))) {
+    if (keyspace_.IsLocked(index_, static_cast<uint16_t>(pass.slot))) {
       table.AbandonExpirePass();
       all.skipped_slots.try_emplace(static_cast<uint16_t>(pass.slot), 0);
       continue;

@@ -204,7 +204,7 @@ size_t Keyspace::ExpireElementsStep(size_t budget, bool* more_due) {
       const EntryRef found = database->Peek(key);
       const auto& hidden = database->tables_->hidden;
       const bool must_stay =
-          (hidden.any() && hidden.contains(Prepare(key).slot())) || IsLocked(key) ||
+          (hidden.any() && hidden.contains(Prepare(key).slot())) || IsLocked(database->index(), key) ||
           (found && found.is_on_disk() && !std::ranges::all_of(form_listeners_, &FormListener::MayExpandInBackground));
       const bool is_on_disk = !must_stay && found && found.is_on_disk();
       if (is_on_disk && !DiskValue::ReadAhead(found) && !compressed_values_->disk()->reads_hang()) {

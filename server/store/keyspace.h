@@ -443,9 +443,9 @@ class Keyspace {
   // kDeleteExpired.
   void AskForExpiryMode(std::function<ExpiryMode()> source) { expiry_mode_source_ = std::move(source); }
   // The keys of a locked slot are neither deleted when they expire, nor evicted. A transaction relies on them.
-  void AskForLockedSlots(std::function<bool(uint16_t slot)> is_locked) { is_locked_ = std::move(is_locked); }
-  bool IsLocked(uint16_t slot) const { return is_locked_ && is_locked_(slot); }
-  bool IsLocked(std::string_view key) const { return is_locked_ && is_locked_(options_.slot_of(key)); }
+  void AskForLockedSlots(std::function<bool(int db, uint16_t slot)> is_locked) { is_locked_ = std::move(is_locked); }
+  bool IsLocked(int db, uint16_t slot) const { return is_locked_ && is_locked_(db, slot); }
+  bool IsLocked(int db, std::string_view key) const { return is_locked_ && is_locked_(db, options_.slot_of(key)); }
   // For a while, in place of what the source says; returns what was set before.
   std::optional<ExpiryMode> SetExpiryMode(std::optional<ExpiryMode> mode) { return std::exchange(expiry_mode_, mode); }
   ExpiryMode expiry_mode() const {
@@ -597,7 +597,7 @@ class Keyspace {
   uint64_t choice_state_ = options_.hash_seed;
   std::optional<ExpiryMode> expiry_mode_;
   std::function<ExpiryMode()> expiry_mode_source_;
-  std::function<bool(uint16_t slot)> is_locked_;
+  std::function<bool(int db, uint16_t slot)> is_locked_;
   bool active_expiry_ = true, awaits_expiring_values_ = false;
   AccessPolicy access_policy_ = AccessPolicy::kLru;
   int lfu_log_factor_ = 10;

@@ -61,20 +61,21 @@ void TransactionShell::MarkUsed() {
   if (std::exchange(is_used_, true)) return;
   loop_.Every(kTransactionCronMs, [this] { Cron(); });
   services_.blocked_keys.AskForClaims([this](int db, std::string_view key) { return claims_.AreAllTaken(db, key); });
-  services_.keyspace.AskForLockedSlots([this](uint16_t slot) { return MustKeepKeysOf(slot); });
+  services_.keyspace.AskForLockedSlots([this](int db, uint16_t slot) { return MustKeepKeysOf(db, slot); });
 }
 
-bool TransactionShell::MustKeepKeysOf(cluster::Slot slot) const {
-  return !is_running_ && participant_.locks().IsHeld(Mode::kWrite, slot) &&
-         !std::ranges::binary_search(unused_slots_, slot);
+bool TransactionShell::MustKeepKeysOf(int db, cluster::Slot slot) const {
+  if (is_running_ || !participant_.locks().IsHeld(Mode::kWrite, slot, OnlyDatabase(db))) return false;
+  return unused_lock_ == nullptr || (unused_lock_->databases & OnlyDatabase(db)) == 0 ||
+         !std::ranges::binary_search(unused_lock_->slots, slot);
 }
 
-void TransactionShell::FreeMemoryIn(std::span<const cluster::Slot> slots) {
+void TransactionShell::FreeMemoryIn(const cluster::transactions::Locks::Request& lock) {
   if (services_.unit.under_way()) return;  // a slow script runs
-  unused_slots_ = slots;
-  services_.keyspace.ExpireSkipped(slots);
+  unused_lock_ = &lock;
+  services_.keyspace.ExpireSkipped(lock.slots);
   services_.eviction.CatchUp();
-  unused_slots_ = {};
+  unused_lock_ = nullptr;
 }
 
 Participant& TransactionShell::participant() {
@@ -267,10 +268,12 @@ void TransactionShell::OnGranted(const cluster::transactions::Locks::Request& re
   }
 }
 
-bool TransactionShell::Pause(const Session& session) {
+bool TransactionShell::Pause(const Session& session, Databases databases) {
   MarkUsed();
   const std::vector<cluster::Slot> slots = ListOf(~cluster::SlotSet());
-  const bool is_held = participant().Lock(fmt::format("pause:{}", session.id), {slots, Mode::kPause, session.id});
+  const bool is_held =
+      participant().Lock(fmt::format("pause:{}", session.id),
+                         {.slots = slots, .mode = Mode::kPause, .owner = session.id, .databases = databases});
   // A backup also needs the slots to stay where they are.
   if (!session.is_forwarded()) participant_.Lock(fmt::format("pin:{}", session.id), {slots, Mode::kPin});
   return is_held;

@@ -53,7 +53,7 @@ class TransactionShell final : private Participant::Host {
   // ---- for CLUSTER TXN and the forwarded sessions
   // Call it when a transaction has locked these slots for writing, before its first step. A busy slot passes from one
   // lock to the next, so this is the only moment at which its keys can expire or be evicted.
-  void FreeMemoryIn(std::span<const cluster::Slot> slots);
+  void FreeMemoryIn(const cluster::transactions::Locks::Request& lock);
   // Runs `verb` with this session as the one that the work is for. `time_ms` replaces the time of prepared work.
   template <typename Function>
   auto For(Session& session, const Function& verb, std::optional<int64_t> time_ms = std::nullopt) {
@@ -67,7 +67,7 @@ class TransactionShell final : private Participant::Host {
   // Executes the work, and returns the replies of its items. Returns nothing if a copy is too large.
   std::optional<std::string> Run(Session& session, std::string_view work);
   // Returns true once no transaction runs, and keeps it so. Otherwise the session is woken then.
-  bool Pause(const Session& session);
+  bool Pause(const Session& session, Databases databases);
   // Returns whether the pause has lasted until now. It also ends the claim of the session.
   bool EndPause(const Session& session);
   // Empty if this node may answer for its shard. Reads go on while it cannot commit.
@@ -91,7 +91,7 @@ class TransactionShell final : private Participant::Host {
   void DropRecords();
 
  private:
-  bool MustKeepKeysOf(cluster::Slot slot) const;
+  bool MustKeepKeysOf(int db, cluster::Slot slot) const;
   void FindStuckSlots();
   void DropEndedOverlays();
   // Returns false if the reply would exceed `bytes_left`.
@@ -116,8 +116,8 @@ class TransactionShell final : private Participant::Host {
   uint64_t changes_after_work_ = 0;  // a copy of Stats::dirty
   Participant participant_{*this};
   bool is_used_ = false, is_running_ = false;
-  std::span<const cluster::Slot> unused_slots_;  // during FreeMemoryIn; sorted
-  DetachedSession own_;                          // for work whose coordinator is gone
+  const cluster::transactions::Locks::Request* unused_lock_ = nullptr;  // during FreeMemoryIn; its slots are sorted
+  DetachedSession own_;                                                 // for work whose coordinator is gone
   Session* session_ = &own_.session;
   std::optional<int64_t> commit_time_ms_;
   protocol::OutputBuffer other_output_;  // the output of the session while Run uses its buffer

@@ -15,11 +15,12 @@ std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots) {
 bool Turns::IsLocked(const Footprint::Key& key) const {
   using Kind = Footprint::Key::Kind;
   const auto& locks = participant_.locks();
+  const Databases db = OnlyDatabase(key.db);
   // A prepared change must break a watch, also on a replica.
-  if (key.kind == Kind::kWatched) return locks.IsHeld(Mode::kWrite, key.slot);
+  if (key.kind == Kind::kWatched) return locks.IsHeld(Mode::kWrite, key.slot, db);
   if (key.kind == Kind::kShardChannel || server_state_.is_replica()) return false;
-  return locks.IsHeld(Mode::kWrite, key.slot) ||
-         (key.access == KeyAccess::kWrite && locks.IsHeld(Mode::kRead, key.slot));
+  return locks.IsHeld(Mode::kWrite, key.slot, db) ||
+         (key.access == KeyAccess::kWrite && locks.IsHeld(Mode::kRead, key.slot, db));
 }
 
 std::optional<Turns::Turn> Turns::TurnFor(const Footprint& footprint) const {
@@ -27,8 +28,15 @@ std::optional<Turns::Turn> Turns::TurnFor(const Footprint& footprint) const {
   const auto& locks = participant_.locks();
   const bool is_primary = !server_state_.is_replica();
   const KeyAccess any_key = std::max(footprint.all_keys, footprint.script_for_all_locks);
+  const bool has_one_database = footprint.only_database && footprint.script_for_all_locks == KeyAccess::kNone;
+  Databases databases = 0;
+  if (any_key != KeyAccess::kNone)
+    databases = has_one_database ? OnlyDatabase(*footprint.only_database) : kAllDatabases;
+  for (const Footprint::Key& key : footprint.keys) databases |= OnlyDatabase(key.db);
   if (is_primary && any_key != KeyAccess::kNone) {
-    if (locks.IsHeld(Mode::kWrite) || (any_key == KeyAccess::kWrite && locks.IsHeld(Mode::kRead))) return Turn();
+    if (locks.IsAnyHeld(Mode::kWrite, databases) ||
+        (any_key == KeyAccess::kWrite && locks.IsAnyHeld(Mode::kRead, databases)))
+      return Turn{{}, Mode::kPause, databases};
   }
   if (is_primary && footprint.assigned_slot) {
     for (const Mode mode : {Mode::kRead, Mode::kWrite, Mode::kPin})
@@ -39,17 +47,19 @@ std::optional<Turns::Turn> Turns::TurnFor(const Footprint& footprint) const {
   // It needs all its slots at once, or transactions could keep one of them locked at any moment.
   cluster::SlotSet slots;
   for (const Footprint::Key& key : footprint.keys) slots.set(key.slot);
-  return Turn{ListOf(slots)};
+  return Turn{ListOf(slots), Mode::kPause, databases};
 }
 
 std::optional<Obstacle> Turns::ObstacleTo(const Footprint& footprint) {
   const std::optional<Turn> turn = TurnFor(footprint);
   if (!turn) return std::nullopt;
-  Id id = fmt::format("turn:{}:{}", static_cast<int>(turn->mode), cluster::transactions::EncodeSlots(turn->slots));
+  Id id = fmt::format("turn:{}:{}:{}", static_cast<int>(turn->mode), turn->databases,
+                      cluster::transactions::EncodeSlots(turn->slots));
   if (!IsStuck(*turn) && !participant_.Knows(id)) {
     participant_.Lock(id, {.slots = turn->slots.empty() ? ListOf(~cluster::SlotSet()) : turn->slots,
                            .mode = turn->mode,
                            .owner = kOwner,
+                           .databases = turn->databases,
                            .is_turn = true});
     waiting_.push_back(id);
   }

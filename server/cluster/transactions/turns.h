@@ -18,8 +18,11 @@
 
 namespace tessera::transactions {
 
+using cluster::transactions::Databases;
 using cluster::transactions::Id;
+using cluster::transactions::kAllDatabases;
 using cluster::transactions::Mode;
+using cluster::transactions::OnlyDatabase;
 using cluster::transactions::Participant;
 
 std::vector<cluster::Slot> ListOf(const cluster::SlotSet& slots);
@@ -51,6 +54,7 @@ class Turns {
   struct Turn {
     std::vector<cluster::Slot> slots;  // empty: all
     Mode mode = Mode::kPause;
+    Databases databases = kAllDatabases;
   };
 
   std::optional<Turn> TurnFor(const Footprint& footprint) const;

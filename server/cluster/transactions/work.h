@@ -96,6 +96,9 @@ inline constexpr std::string_view kTooLarge =
 inline constexpr std::string_view kLockedByOther = "TRYAGAIN Another transaction has locked the slot";
 // The coordinator then releases its other locks. Its RELEASE for this shard waits for the end of the pause.
 inline constexpr std::string_view kShardIsPaused = "TRYAGAIN The shard is paused";
+inline constexpr std::string_view kKeepsOthersWaiting =
+    "ERR The script has kept other clients waiting for too long, and has changed nothing. Let it work in smaller "
+    "batches";
 // A watched key has changed.
 inline constexpr std::string_view kWatchBroken = "WATCHED";
 // Indexed by cluster::transactions::Verb.

@@ -12,6 +12,7 @@
 //     COMMIT|RESOLVE id anchor [time]                    ->  the replies, or null
 //   from a backup, or for a command on all keys:
 //     PAUSE [WITHIN milliseconds]                        ->  OK when no transaction runs any more, or TRYAGAIN
+//     PAUSEDB [WITHIN milliseconds]                      ->  version 6: the same for the selected database
 //     RESUME                                             ->  1 if the pause has lasted until now, or 0
 //   from a query over all shards, on any connection:
 //     PAUSE id                                           ->  1, or 0 while it waits for its turn
@@ -157,7 +158,9 @@ void PauseTransactions(CommandContext& ctx, TransactionShell& shell) {
   };
   if (ctx.services.cluster->core().me().is(cluster::kReplica) || shell.turns().has_stuck_slots())
     return ctx.reply.Error(refusal());
-  if (shell.Pause(ctx.session)) return ctx.reply.Ok();
+  const auto databases =
+      ctx.argv[2] == "PAUSEDB" ? transactions::OnlyDatabase(ctx.session.db) : transactions::kAllDatabases;
+  if (shell.Pause(ctx.session, databases)) return ctx.reply.Ok();
   const bool is_brief = ctx.argv.size() > 3;
   const auto reply = [&shell, refusal, is_brief](Session& session, WakeReason reason) {
     if (reason == WakeReason::kReady) return session.reply.Ok();
@@ -194,7 +197,8 @@ void ReplayRecord(CommandContext& ctx) {
 }  // namespace
 
 uint64_t FindTransactionFlags(const Services& services, Argv argv) {
-  if (services.cluster == nullptr || argv.size() < 4 || argv[2] == "WAIT" || argv[2] == "PAUSE" || argv[2] == "RESUME")
+  if (services.cluster == nullptr || argv.size() < 4 || argv[2] == "WAIT" || argv[2].starts_with("PAUSE") ||
+      argv[2] == "RESUME")
     return kTransactionFlags & ~kMayReplicate;
   // Reads go on while writes are paused.
   const auto* lock = services.cluster->transactions().participant().HeldLock(Id(argv[3]));
@@ -211,7 +215,8 @@ void TransactionStep(CommandContext& ctx) {
   const std::string_view name = ctx.argv[2];
   const size_t count = ctx.argv.size();
   const bool is_forwarded = ctx.session.is_forwarded();
-  if (name == "PAUSE" && (count == 3 || (count == 5 && ctx.argv[3] == "WITHIN"))) return PauseTransactions(ctx, shell);
+  if (name.starts_with("PAUSE") && (count == 3 || (count == 5 && ctx.argv[3] == "WITHIN")))
+    return PauseTransactions(ctx, shell);
   if (name == "RESUME" && count == 3) return ctx.reply.Integer(shell.EndPause(ctx.session));
   if ((name == "PAUSE" || name == "RESUME") && count == 4) return PauseForQuery(ctx, shell);
 

@@ -207,7 +207,7 @@ void AnswerPart(CommandContext& ctx) {
     const bool is_own = entry && part.Includes(entry.key());
     // As RANDOMKEY on one server: it deletes expired keys until it finds another, or settles for one if it may not.
     if (is_own && db.IsExpired(entry) && ctx.keyspace.expiry_mode() == store::ExpiryMode::kDeleteExpired &&
-        !ctx.keyspace.IsLocked(entry.key()))
+        !ctx.keyspace.IsLocked(db.index(), entry.key()))
       db.Lookup(std::string(entry.key()), {.touch = store::Touch::kNo});
     else if (++draws; is_own && (!db.IsExpired(entry) || draws == kDrawsMax))
       names.push_back(entry.key());

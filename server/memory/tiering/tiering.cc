@@ -378,7 +378,7 @@ std::string_view FileTiering::Pin(int db, std::string_view key) {
 void FileTiering::UnpinUnlocked() {
   std::erase_if(pinned_, [this](const auto& pinned) {
     const auto& [key, bytes] = pinned;
-    if (keyspace_.IsLocked(key.slot)) return false;
+    if (keyspace_.IsLocked(key.db, key.slot)) return false;
     residents_.Put(key, bytes, {});
     pinned_bytes_ -= bytes;
     return true;

@@ -22,10 +22,7 @@ void ReplyWithNames(protocol::ReplyWriter& reply, const std::vector<std::string>
 }  // namespace
 
 void Copies::RunOnAllKeys(CommandContext& ctx) {
-  if (!std::exchange(plan_->uses_all_slots, true)) {
-    Fail(kPlanHasChanged);
-    return ctx.reply.Null();
-  }
+  if (!RequireAllSlots(ctx)) return ctx.reply.Null();
   if (ctx.row.has(kWrite)) return Flush(ctx);
   if (flushed_.contains(ctx.session.db)) return Execute(ctx);
   if (ctx.row.is_forwarded_as(Forwarding::kScan)) return Scan(ctx);

@@ -82,6 +82,17 @@ void Copies::Fail(std::string_view error) {
   if (!result_.error) result_.error = std::string(error);
 }
 
+void Copies::RequireDatabases(transactions::Databases databases) {
+  if ((databases & ~plan_->locked_databases) != 0) Fail(kPlanHasChanged);
+  plan_->locked_databases |= databases;
+}
+
+bool Copies::RequireAllSlots(const CommandContext& ctx) {
+  RequireDatabases(DatabasesOf(ctx.row, ctx.session.db));
+  if (!std::exchange(plan_->uses_all_slots, true)) Fail(kPlanHasChanged);
+  return !MustStop();
+}
+
 void Copies::RunCommands() {
   for (auto& [key, copy] : plan_->copies)
     Receive(key, copy, std::exchange(copy.reply, {}), copy.excerpt.whole ? Copy::State::kWhole : Copy::State::kExcerpt);

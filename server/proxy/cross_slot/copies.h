@@ -72,6 +72,9 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   int64_t HeldUs() const { return command_->held_us + MonotonicUs() - part_began_us_; }
   void RunOnKeys(CommandContext& ctx);
   void Fail(std::string_view error);
+  // Ends the attempt unless it has locked them. The next one will.
+  void RequireDatabases(transactions::Databases databases);
+  bool RequireAllSlots(const CommandContext& ctx);
   RequestKeys KeysOf(const CommandContext& ctx) const {
     return {ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count()};
   }

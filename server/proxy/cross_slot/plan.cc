@@ -55,12 +55,19 @@ void AppendReplies(std::string_view bytes, Words& replies) {
 }
 
 Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, std::vector<QueuedCommand> queued)
-    : small_bytes(small_bytes_max), databases_(databases), queued_(std::move(queued)) {
+    : small_bytes(small_bytes_max),
+      locked_databases(transactions::OnlyDatabase(db)),
+      databases_(databases),
+      queued_(std::move(queued)) {
   commands.reserve(queued_.size());
   FollowSelect(queued_, db, databases, [&](const QueuedCommand& next, int selected) {
     const auto& [row, argv] = next;
     Command& command = commands.emplace_back(Command{row, selected, {argv.begin(), argv.end()}});
-    for (const RequestKey& key : command.keys(databases)) command.slots.push_back(cluster::SlotOf(key.name));
+    locked_databases |= DatabasesOf(*row, selected);
+    for (const RequestKey& key : command.keys(databases)) {
+      command.slots.push_back(cluster::SlotOf(key.name));
+      locked_databases |= transactions::OnlyDatabase(key.db);
+    }
     const bool only_sorts = row->across.needs == Needs::kSortPatterns && command.slots.size() == 1;
     if (const std::optional<Patterns> patterns = PatternsOf(*row, command.argv)) {
       command.has_patterns = true;

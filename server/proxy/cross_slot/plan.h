@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/transactions/turns.h"
 #include "server/proxy/cross_slot/key_guesses.h"
 #include "server/proxy/cross_slot/needs.h"
 #include "server/proxy/rules.h"
@@ -91,11 +92,12 @@ class Plan {
 
   std::vector<Command> commands;
   std::map<Key, Copy> copies;
-  std::shared_ptr<Draws> draws;      // with a script
-  uint64_t small_bytes;              // larger values stay
-  std::vector<cluster::Slot> slots;  // ascending; with those that earlier attempts have found
-  size_t other_key_bytes = 0;        // for the copies of keys that no command names
-  size_t bytes = 0;                  // about the memory of the commands
+  std::shared_ptr<Draws> draws;              // with a script
+  uint64_t small_bytes;                      // larger values stay
+  std::vector<cluster::Slot> slots;          // ascending; with those that earlier attempts have found
+  transactions::Databases locked_databases;  // the same
+  size_t other_key_bytes = 0;                // for the copies of keys that no command names
+  size_t bytes = 0;                          // about the memory of the commands
   bool writes = false, uses_copies = false, has_script = false, may_need_other_keys = false, uses_all_slots = false;
 
  private:
@@ -110,6 +112,11 @@ class Plan {
 // Whether the command replaces the key without reading it.
 inline bool IsDestination(const CommandRow& row, const RequestKey& key) {
   return row.group != Group::kModule && (key.flags & kKeyOW) != 0;
+}
+// Without those that its keys name.
+inline transactions::Databases DatabasesOf(const CommandRow& row, int db) {
+  const bool uses_others = row.databases == NamedDatabases::kEvery || row.databases == NamedDatabases::kOnlyBoth;
+  return uses_others ? transactions::kAllDatabases : transactions::OnlyDatabase(db);
 }
 void SortUnique(std::vector<cluster::Slot>& slots);
 // Returns false if the ascending list has the slot already.

@@ -74,6 +74,8 @@ void Copies::Fetch(const std::set<Key>& keys, Use use) {
   std::vector<Question> questions;
   std::vector<std::pair<const Key, Copy>*> fetched;
   for (const Key& key : keys) {
+    RequireDatabases(transactions::OnlyDatabase(key.db));
+    if (MustStop()) return;
     const auto [place, is_new] = plan_->copies.try_emplace(key);
     Copy& copy = place->second;
     if (is_new) plan_->other_key_bytes += kBytesPerCopy + key.name.size();

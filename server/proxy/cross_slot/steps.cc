@@ -26,6 +26,7 @@ Steps::Steps(Proxy& proxy, const Session& session, const Plan& plan, Shards& sha
     : proxy_(proxy),
       session_(session),
       shards_(shards),
+      databases_(plan.locked_databases),
       writes_(plan.writes),
       kind_(KindOf(plan)),
       coordinator_(kind_, shards.all().size()),
@@ -66,8 +67,12 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
 void Steps::AppendLock(std::string& out, Directive directive, const Shard& shard,
                        std::span<const cluster::Slot> slots) const {
   const std::string list = EncodeSlots(slots), route = std::to_string(shards_.Route());
-  const std::string_view arguments[] = {id_, writes_ ? "w" : "r", list, route};
-  AppendDirective(out, directive, Argv(arguments).first(shard.node->has_version_3() ? 4 : 3));
+  const std::string databases = std::to_string(databases_);
+  const std::string_view arguments[] = {id_, writes_ ? "w" : "r", list, route, databases};
+  AppendDirective(out, directive,
+                  Argv(arguments).first(shard.node->has_version_6()   ? 5
+                                        : shard.node->has_version_3() ? 4
+                                                                      : 3));
 }
 
 std::string Steps::HeadOfWork(const Shard& shard, Verb verb, bool has_effects) const {

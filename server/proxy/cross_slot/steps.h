@@ -54,6 +54,7 @@ class Steps {
   Proxy& proxy_;
   const Session& session_;
   Shards& shards_;
+  const transactions::Databases databases_;
   const bool writes_;
   const Coordinator::Kind kind_;
   Coordinator coordinator_;
