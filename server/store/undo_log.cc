@@ -12,9 +12,11 @@ namespace tessera::store {
 UndoLog::UndoLog(Keyspace& keyspace) : keyspace_(keyspace) {
   STORE_CHECK(keyspace.undo_log_ == nullptr);
   keyspace.undo_log_ = this;
+  keyspace.AddObserver(this);
 }
 
 UndoLog::~UndoLog() {
+  keyspace_.RemoveObserver(this);
   keyspace_.undo_log_ = nullptr;
   for (Saved& saved : saved_) {
     if (saved.held != nullptr) keyspace_.Release(saved.held);
@@ -26,16 +28,24 @@ UndoLog::~UndoLog() {
   }
 }
 
-bool UndoLog::HasWholeValue(const Database& db, const KeyRef& key) const {
-  const auto [first, last] = whole_values_.equal_range(key.hash());
-  return std::any_of(first, last, [&](const auto& place) {
-    const Saved& saved = saved_[place.second];
-    return saved.db == &db && saved.key == key.text();
-  });
+UndoLog::Saved* UndoLog::FindWholeValue(const Database& db, const KeyRef& key) {
+  for (auto [place, end] = whole_values_.equal_range(key.hash()); place != end; ++place)
+    if (Saved& saved = saved_[place->second]; saved.db == &db && saved.key == key.text()) return &saved;
+  return nullptr;
+}
+
+void UndoLog::OnChange(int db, uint16_t slot, std::string_view key, ChangeKind /*kind*/) {
+  if (Saved* saved = FindWholeValue(keyspace_.db(db), keyspace_.Prepare(key, slot))) saved->has_changed = true;
+}
+
+void UndoLog::SaveUsage(int db, std::string_view key) {
+  if (const EntryRef entry = keyspace_.db(db).Peek(key))
+    usages_.try_emplace({db, std::string(key)},
+                        keyspace_.counts_uses() ? keyspace_.Frequency(entry) : keyspace_.IdleSeconds(entry));
 }
 
 [[gnu::noinline]] void UndoLog::Save(Database& db, const KeyRef& key) {
-  if (std::exchange(has_saved_next_change_, false) || HasWholeValue(db, key)) return;
+  if (std::exchange(has_saved_next_change_, false) || FindWholeValue(db, key) != nullptr) return;
   whole_values_.emplace(key.hash(), saved_.size());
   Saved& saved = saved_.emplace_back(Saved{&db, std::string(key.text())});
   const EntryRef entry = db.Peek(key);
@@ -62,7 +72,7 @@ bool UndoLog::HasWholeValue(const Database& db, const KeyRef& key) const {
 [[gnu::noinline]] void UndoLog::SaveRange(Database& db, const KeyRef& key, size_t offset, size_t length) {
   const EntryRef entry = db.Peek(key);
   const bool is_long_string = entry && entry.encoding() == Encoding::kHeap && !entry.is_compressed();
-  if (!is_long_string || db.IsExpired(entry) || HasWholeValue(db, key)) return;
+  if (!is_long_string || db.IsExpired(entry) || FindWholeValue(db, key) != nullptr) return;
   IntScratch scratch;
   const std::string_view value = entry.AsString(scratch);
   offset = std::min(offset, value.size());
@@ -71,7 +81,8 @@ bool UndoLog::HasWholeValue(const Database& db, const KeyRef& key) const {
                     .kind = Saved::Kind::kRange,
                     .bytes = std::string(value.substr(offset, length)),
                     .offset = offset,
-                    .old_length = value.size()});
+                    .old_length = value.size(),
+                    .has_changed = true});
   has_saved_next_change_ = true;
 }
 
@@ -80,10 +91,15 @@ void UndoLog::Undo() {
   // A key that was deleted because it had expired comes back too, since the replicas still have it.
   const std::optional<ExpiryMode> mode = keyspace_.SetExpiryMode(ExpiryMode::kIgnore);
   for (size_t i = saved_.size(); i-- > 0;) {
+    if (!saved_[i].has_changed) continue;
     const bool is_restored = Restore(saved_[i]);
     STORE_CHECK(is_restored);
   }
   keyspace_.SetExpiryMode(mode);
+  for (const auto& [key, usage] : usages_) {
+    keyspace_.db(key.first).SetIdleSeconds(key.second, usage);
+    keyspace_.db(key.first).SetFrequency(key.second, static_cast<uint8_t>(usage));
+  }
 }
 
 bool UndoLog::Restore(Saved& saved) {
