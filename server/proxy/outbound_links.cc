@@ -74,8 +74,8 @@ bool OutboundLinks::HasUnreachableShard() const {
                              [](const auto& link) { return link.second->owns_slots() && !link.second->is_up(); });
 }
 
-bool OutboundLinks::AllHaveVersion2() const {
-  return std::ranges::all_of(links_, [](const auto& link) { return link.second->has_version_2(); });
+bool OutboundLinks::AllHaveVersion(int version) const {
+  return std::ranges::all_of(links_, [version](const auto& link) { return link.second->version >= version; });
 }
 
 bool OutboundLinks::IsGivenUp(const OutboundLink* link) const {

@@ -85,7 +85,7 @@ class OutboundLinks {
   int AnySlot(uint64_t choice) const;
 
   bool HasUnreachableShard() const;
-  bool AllHaveVersion2() const;
+  bool AllHaveVersion(int version) const;
   // Whether a request need not wait, because the link or the cluster has been down for proxy-timeout already.
   bool IsGivenUp(const OutboundLink* link) const;
   // Keys that a migration has split come together when it ends. A request waits for that while keys keep moving. The

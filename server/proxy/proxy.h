@@ -17,6 +17,7 @@
 #include "server/proxy/cross_slot/copies_pool.h"
 #include "server/proxy/events.h"
 #include "server/proxy/inbound_links.h"
+#include "server/proxy/library_loads.h"
 #include "server/proxy/link_monitor.h"
 #include "server/proxy/outbound_links.h"
 #include "server/proxy/rules.h"
@@ -53,6 +54,7 @@ class Proxy {
   const Rules& rules() const { return rules_; }
   cross_slot::CopiesPool& copies() { return copies_; }
   ScriptHistory& script_history() { return script_history_; }
+  LibraryLoads& library_loads() { return library_loads_; }
   std::string NextTransactionId();
   // The slots of one request, ascending and unique, also if they are on one shard.
   void CountSlotsUsedTogether(std::span<const cluster::Slot> slots);
@@ -89,6 +91,7 @@ class Proxy {
   RequestKeys spare_keys_;
   cross_slot::CopiesPool copies_;
   ScriptHistory script_history_;
+  LibraryLoads library_loads_;
   uint64_t last_transaction_;  // it starts at random, so that it differs from that of every other process
   uint64_t cron_runs_ = 0;
   bool is_entry_ = false;  // it has opened links

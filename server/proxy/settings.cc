@@ -54,6 +54,37 @@ void ChangeScripts(const Request& request, const std::function<void()>& spread) 
   });
 }
 
+void ReplaceLibrary(const Request& request) {
+  Proxy& proxy = request.client.proxy();
+  Part part = BeginPartForSetting(request);
+  part.writes = true;
+  AppendDirective(part.request, Directive::kShare);
+  protocol::AppendCommand(request.argv, &part.request);
+  const auto load = proxy.library_loads().Begin(proxy.loop(), Scripts::DigestOf(request.argv.back()));
+  request.client.queue().Add({std::move(part)}, [&session = request.client.session(), load](std::span<Part> answered) {
+    session.out.Append(answered[0].reply);
+  });
+}
+
+// A command on the data port may have replaced the library on one shard, so all are asked.
+void ReplaceLibraryIfDifferent(const Request& request) {
+  const std::string_view code = request.argv.back();
+  if (!HasSharedLibrary(request.client.services(), code) || request.client.proxy().links().HasUnreachableShard())
+    return ReplaceLibrary(request);
+  std::vector<Part> parts = BeginPartsForShards(request);
+  for (Part& part : parts) {
+    part.writes = false;
+    AppendQuestion(part.request, Directive::kHasLibrary, {code});
+  }
+  request.client.queue().Add(
+      std::move(parts), [kept = std::make_shared<KeptRequest>(request)](std::span<Part> answers) {
+        if (!std::ranges::all_of(answers, [](const Part& part) { return part.reply == kYes; }))
+          return ReplaceLibrary(kept->request);
+        std::string error;
+        kept->request.client.session().reply.Bulk(FunctionLibraries::NameIn(kept->views.back(), &error));
+      });
+}
+
 }  // namespace
 
 bool HasSharedLibrary(Services& services, std::string_view code) {
@@ -96,7 +127,7 @@ void ShareScript(const Request& request) {
   const std::string digest = Scripts::DigestOf(request.argv[2]);
   const bool is_new = !services.scripts.IsLoaded(digest);
   // An older entry node does not request the scripts that it lacks.
-  if (!client.proxy().links().AllHaveVersion2() && (is_new || SharedBody(services, shared::kScript, digest) == nullptr))
+  if (!client.proxy().links().AllHaveVersion(2) && (is_new || SharedBody(services, shared::kScript, digest) == nullptr))
     return ShareSetting(request);
   if (!is_new && !cache.is_spreading()) return client.RunHereNow(request.row, request.argv);
   ChangeScripts(request, [&] {
@@ -109,28 +140,21 @@ void ShareScriptFlush(const Request& request) {
   const bool has_stored_scripts =
       std::ranges::any_of(proxy.services().cluster->settings().state().entries,
                           [](const auto& entry) { return shared::IsOfKind(entry.first, shared::kScript); });
-  if (has_stored_scripts || !proxy.links().AllHaveVersion2()) return ShareSetting(request);
+  if (has_stored_scripts || !proxy.links().AllHaveVersion(2)) return ShareSetting(request);
   ChangeScripts(request, [&proxy] { proxy.script_cache().SpreadFlush(); });
 }
 
-// A command on the data port may have replaced the library on one shard, so all are asked.
 void ShareLibrary(const Request& request) {
-  const std::string_view code = request.argv.back();
-  if (request.argv.size() != 4 || !protocol::EqualsIgnoreCase(request.argv[2], "REPLACE") ||
-      !HasSharedLibrary(request.client.services(), code) || request.client.proxy().links().HasUnreachableShard())
-    return ShareSetting(request);
-  std::vector<Part> parts = BeginPartsForShards(request);
-  for (Part& part : parts) {
-    part.writes = false;
-    AppendQuestion(part.request, Directive::kHasLibrary, {code});
-  }
-  request.client.queue().Add(
-      std::move(parts), [kept = std::make_shared<KeptRequest>(request)](std::span<Part> answers) {
-        if (!std::ranges::all_of(answers, [](const Part& part) { return part.reply == kYes; }))
-          return ShareSetting(kept->request);
-        std::string error;
-        kept->request.client.session().reply.Bulk(FunctionLibraries::NameIn(kept->views.back(), &error));
-      });
+  if (request.argv.size() != 4 || !protocol::EqualsIgnoreCase(request.argv[2], "REPLACE")) return ShareSetting(request);
+  Client& client = request.client;
+  const auto load = client.proxy().library_loads().Find(Scripts::DigestOf(request.argv.back()));
+  if (load == nullptr) return ReplaceLibraryIfDifferent(request);
+  client.queue().Add(
+      {Part{.muted = client.session().muted()}},
+      [kept = std::make_shared<KeptRequest>(request)](std::span<Part>) { ReplaceLibraryIfDifferent(kept->request); });
+  load->CallAfterwards([&client, alive = client.lifetime()] {
+    if (!alive.expired()) client.queue().EndHold();
+  });
 }
 
 }  // namespace tessera::proxy

@@ -49,7 +49,7 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
     part.node = nullptr;
     const std::string anchor = std::to_string(shard.anchor), time = std::to_string(shard.now_ms);
     Words words = {"CLUSTER", "TXN", verb, id_, anchor};
-    if (HasCommonTime() && step.verb == Verb::kCommit && proxy_.links().AllHaveVersion2()) words.push_back(time);
+    if (HasCommonTime() && step.verb == Verb::kCommit && proxy_.links().AllHaveVersion(2)) words.push_back(time);
     protocol::AppendCommand(words, &part.request);
   } else {
     const bool has_effects = kind_ == Coordinator::Kind::kComputed && step.verb != Verb::kRead;
