@@ -727,7 +727,7 @@ constexpr Option kOptions[] = {
                    "reaches all shards."),
     Int<&Config::proxy_timeout_ms>("proxy-timeout", "30000", 0, 3'600'000)
         .Described("How long a request on proxy-port waits for a shard without a primary, in milliseconds."),
-    Memory<&Config::proxy_max_transfer>("proxy-max-transfer", "64mb", 1 << 10, 512 << 20)
+    Memory<&Config::proxy_max_transfer>("proxy-max-transfer", "256mb", 1 << 10, 512 << 20)
         .Described("Maximum size of the values that one command on proxy-port copies between slots."),
     Enum<&Config::proxy_pipeline_order>("proxy-pipeline-order", "hand-offs", kPipelineOrderChoices)
         .Described("Which commands of a pipeline wait for earlier ones on other shards."),
