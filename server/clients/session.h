@@ -166,6 +166,7 @@ class Session {
   uint64_t forwarded_for = 0;
   bool repeats_request = false;  // the entry node has sent the current one to another node too
   bool is_for_own_slots = false;  // the entry node has sent it to each shard, and no slot is moving
+  bool has_locked_all_keys = false;  // on every shard, so its query need not pause transactions
   // Its requests may use any slots of this node, because its entry node can repeat them across shards.
   bool spans_slots = false;
   bool awaits_all_locks = false;  // its script has met a locked key, and starts again when there is none

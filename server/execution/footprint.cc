@@ -79,7 +79,8 @@ void FootprintBuilder::AddCommand(int db, int databases, const CommandRow& row, 
   if (row.keys.empty()) {
     const bool reads_snapshot = row.uses_all_keys() && !row.is_forwarded_as(Forwarding::kScan);
     if (!row.has(kWrite) && !reads_snapshot) return;
-    const bool has_one_database = row.uses_all_keys() && row.databases == NamedDatabases::kNone &&
+    const bool has_one_database = (!row.has(kWrite) || row.is_forwarded_as(Forwarding::kFlush)) &&
+                                  row.databases == NamedDatabases::kNone &&
                                   (footprint_.all_keys == KeyAccess::kNone || footprint_.only_database == db);
     footprint_.only_database = has_one_database ? std::optional(db) : std::nullopt;
     footprint_.all_keys = std::max(footprint_.all_keys, access);

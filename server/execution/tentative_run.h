@@ -26,6 +26,8 @@ class TentativeRun {
   void Cancel(std::string_view refusal) { refusal_ = refusal; }
   bool is_cancelled() const { return !refusal_.empty(); }
   const std::string& refusal() const { return refusal_; }
+  // The next run then finds the same idle time and frequency.
+  void SaveUsage(int db, std::string_view key) { log_->SaveUsage(db, key); }
   // Ends it early, before a command that cannot be undone.
   void End();
 

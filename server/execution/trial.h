@@ -43,6 +43,8 @@ class Trial::Script {
   virtual void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) = 0;
   // As on one server, only the first write decides whether maxmemory refuses the script.
   virtual void OnWrite(bool needs_memory) = 0;
+  // Whether maxmemory refuses the next write, if that needs memory.
+  virtual bool IsFull() const = 0;
   // Whether the rest of this run is void.
   virtual bool MustStop() const = 0;
   virtual void OnKilled() = 0;

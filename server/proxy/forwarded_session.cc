@@ -136,6 +136,7 @@ bool ForwardedSession::OutlastsClient() const {
 }
 
 bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
+  if (own_version_ != 0) session_.reply.set_version(std::exchange(own_version_, 0));
   if (argv[0].empty()) {
     if (argv.size() < 2 || argv[1].size() != 1 || !Obey(static_cast<Directive>(argv[1][0]), argv.subspan(2)))
       End(Frame::kKill);
@@ -145,6 +146,11 @@ bool ForwardedSession::Execute(Argv argv, ReadRun* run) {
   const int64_t wall_ms = dispatcher.UnixMs(links_.loop().now());
   session_.repeats_request = conditions_ && conditions_->repeated;
   session_.is_for_own_slots = conditions_ && !conditions_->slots.empty();
+  session_.has_locked_all_keys = conditions_ && conditions_->query_version != 0;
+  if (session_.has_locked_all_keys) {
+    own_version_ = session_.reply.version();
+    session_.reply.set_version(conditions_->query_version);
+  }
   before_ = Before{session_.out.End(), session_.reply.error_count(), session_.commands};
   if (const std::string refusal = RefusalOf(argv); !refusal.empty()) {
     Refuse(refusal);
@@ -458,6 +464,15 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       if (arguments.size() > 4) conditions().lock->databases = NumberIn(arguments[4]);
       for (const auto& watched : session_.transaction.watched)
         conditions().lock->databases |= transactions::OnlyDatabase(watched.db);
+      break;
+    case Directive::kTouch:
+      if (!session_.no_touch && !services_.unit.under_way()) {
+        services_.keyspace.SetNow(services_.dispatcher.UnixMs(links_.loop().now()));
+        transactions::TouchKeys(services_.keyspace, first);
+      }
+      break;
+    case Directive::kQuery:
+      conditions().query_version = first == "3" ? 3 : 2;
       break;
     case Directive::kAsking:
       session_.asking = true;

@@ -58,6 +58,7 @@ class ForwardedSession final : public SessionLink,
     std::optional<cluster::transactions::Locks::Request> lock = {};
     Directive locking = Directive::kLock;
     int64_t waits_since_ms = 0;  // for the lock
+    int query_version = 0;       // 0: no kQuery
     bool is_overdue = false;
     std::string_view answer = {};  // to a question
     bool share = false, cached = false, unsettled = false, repeated = false, may_delegate = false;
@@ -134,6 +135,7 @@ class ForwardedSession final : public SessionLink,
   std::unique_ptr<Delegate> delegate_;  // from its first use
   HeldOutput held_;
   std::list<uint64_t> awaiting_receipts_;  // numbers of bytes, like Session::network_out
+  int own_version_ = 0;                    // of RESP, while a query has another; otherwise 0
   size_t credit_ = kWindowBytes;
   bool scheduled_ = false, running_ = false, skipping_ = false, ended_ = false;
   bool waits_at_barrier_ = false, output_full_ = false, throttled_ = false, reports_draws_ = false;

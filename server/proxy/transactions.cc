@@ -42,11 +42,23 @@ bool HasOneShard(Client& client) {
   return std::ranges::count_if(links, [](const auto& link) { return link.second->owns_slots(); }) == 1;
 }
 
+// A query over all shards normally runs after the transaction, and would see its later writes. So the queries among the
+// returned number of first commands run within it, under a lock of all slots.
+size_t CountUpToEarlyQueries(Client& client, std::span<const QueuedCommand> commands) {
+  size_t count = 0, next = 0;
+  for (; next < commands.size() && !commands[next].row->can_write() && !commands[next].row->selects_database(); ++next)
+    if (commands[next].row->queries_all_shards()) count = next + 1;
+  const auto is_supported = [](const QueuedCommand& command) { return cross_slot::IsSupported(*command.row); };
+  if (count == 0 || next == commands.size() || HasOneShard(client)) return 0;
+  return client.proxy().links().AllHaveVersion(6) && std::ranges::all_of(commands, is_supported) ? count : 0;
+}
+
 // Returns what CommonSlot does, or nothing if it has refused the transaction.
 std::optional<int> SlotOfTransaction(const Request& exec) {
   Client& client = exec.client;
   const auto& watch = client.watch();
   int slot = CommonSlot(exec, !watch ? kNoKeys : watch->slots.size() > 1 ? kSeveralSlots : watch->slots.begin()->first);
+  if (CountUpToEarlyQueries(client, client.session().transaction.commands) != 0) slot = kSeveralSlots;
   bool changes_functions = false;
   for (const QueuedCommand& command : client.session().transaction.commands) {
     // It would call the old function.
@@ -86,10 +98,13 @@ int SlotOfOnlyShard(const Request& exec, std::span<const Step> steps) {
 std::vector<Step> PlaceCommands(Client& client, std::vector<QueuedCommand> commands, bool has_one_slot) {
   std::vector<Step> steps;
   steps.reserve(commands.size());
+  const size_t early = CountUpToEarlyQueries(client, commands);
   for (QueuedCommand& command : commands) {
     Place place = PlaceOf(client, command);
-    // Work that is prepared on several shards must do the same on any primary, so it has no such commands.
-    if (place == Place::kOnlyShard) {
+    if (steps.size() < early && command.row->queries_all_shards()) {
+      place = Place::kAllShards;
+    } else if (place == Place::kOnlyShard) {
+      // Work that is prepared on several shards must do the same on any primary, so it has no such commands.
       place = has_one_slot && HasOneShard(client) ? Place::kShard : Place::kAfterwards;
     } else if (place == Place::kAfterwards) {
       const auto& argv = command.argv;

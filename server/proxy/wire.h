@@ -57,6 +57,7 @@ enum class Directive : char {
   // Since version 5, for a session that ends while its client is idle (idle_streams.cc).
   kReportOffset = 'O',  // push the offset that WAIT would wait for
   kWroteUpTo = 'W',     // offset: as the client's former session has reported it
+  kTouch = 'U',         // items: version 6: a script has read these keys
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
@@ -72,6 +73,7 @@ enum class Directive : char {
   kExtendLock = 'T',  // version 2: as kTryLock, for further slots of a lock that is held
   kDelegate = 'G',    // version 2: this node may run the script across shards (delegate.h)
   kDraws = 'z',       // text: version 4: those of its earlier runs
+  kQuery = 'Q',       // resp: version 6: a query of a transaction that has locked all keys; it has this RESP version
   // These are questions (AppendQuestion). The next request is not executed, but gets the answer.
   kIsFull = 'F',      // whether it refuses commands because of maxmemory
   kHasLibrary = 'L',  // code: whether that library is shared, and in effect

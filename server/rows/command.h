@@ -42,7 +42,7 @@ enum CommandFlag : uint64_t {
   // not shown by COMMAND
   kTransactionControl = 1ull << 40,  // runs at once inside MULTI instead of being queued
   kNeedsDisk = 1ull << 41,           // refused like a write while the disk fails (PING, so that health checks see it)
-  kUntouched = 1ull << 42,           // does not count as the client's activity for OBJECT IDLETIME (OBJECT, DEBUG ...)
+  kUntouched = 1ull << 42,           // leaves the idle time of its keys as it is (EXISTS, TTL, OBJECT ...)
   kWhilePaused = 1ull << 43,         // goes on though CLIENT PAUSE ALL holds the others back
   kMovesSlots = 1ull << 44,          // served here though its slot is migrating or importing (MIGRATE)
   kEndsTransaction = 1ull << 45,     // EXEC: when it is refused, the transaction is over
@@ -210,6 +210,11 @@ struct CommandRow {
   constexpr bool swaps_databases() const { return databases == NamedDatabases::kOnlyBoth; }
   // DBSIZE, FLUSHALL and the like.
   constexpr bool uses_all_keys() const { return keys.empty() && (acl & kAclKeyspace) != 0 && has(kReadOnly | kWrite); }
+  // OBJECT and MEMORY USAGE show how a node holds a key.
+  constexpr bool inspects_key() const { return has(kUntouched) && !keys.empty() && keys[0].index == 2; }
+  constexpr bool queries_all_shards() const {
+    return is_forwarded_as(Forwarding::kAnyShard) || is_forwarded_as(Forwarding::kFirstShardOnce);
+  }
 };
 
 // For definitions that a function builds.

@@ -255,13 +255,18 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   // Commands such as PUBLISH write nothing, but they are propagated to replicas.
   if (read_only_ && row.has(kWrite | kMayReplicate))
     return "ERR Write commands are not allowed from read-only scripts.";
-  if (trial_ != nullptr) return {};
+  if (trial_ != nullptr) {
+    // A script with flags is refused as a whole.
+    const bool is_refused = row.has(kDenyOom) && (flags_ & scripting::kCompatible) != 0 && trial_->IsFull();
+    return std::string(is_refused ? kOutOfMemoryRefusal : "");
+  }
   if (TentativeRun* tentative = services_.unit.tentative_run()) [[unlikely]] {
     if (IsOutOfReach(row, argv)) return Redirect(kCrossShardError);
     // A new primary may not accept writes yet. The entry node then waits, as it does for a plain write.
     if (caller_->spans_slots && !wrote_ && row.has(kWrite))
       if (const Error refusal = gates.WriteRefusal({}); refusal.code() == ErrorCode::kNotServedHere)
         return Redirect(refusal.text());
+    if (row.inspects_key()) tentative->SaveUsage(session_.db, argv[2]);
     if (CannotBeUndone(row)) tentative->End();
   }
   // A script that has already written is allowed to finish.
@@ -287,11 +292,11 @@ std::string RunningScript::Redirect(std::string_view refusal) {
 [[gnu::noinline]] bool RunningScript::IsOutOfReach(const CommandRow& row, std::span<const std::string_view> argv) {
   Gatekeeper& gates = services_.dispatcher.gates();
   if (gates.IsLocked(session_, row, argv) || row.has(kMovesSlots)) return true;  // MIGRATE cannot be undone
+  // After FLUSHDB, the script could no longer be undone at a lock in another database.
+  if (row.is_forwarded_as(Forwarding::kFlush) && gates.HasLocks()) return true;
   if (!caller_->spans_slots) return false;
-  // A script cannot wait for such a query. It is undone, so that the error does not stop it halfway.
-  const bool queries_all_shards =
-      row.is_forwarded_as(Forwarding::kAnyShard) || row.is_forwarded_as(Forwarding::kFirstShardOnce);
-  if (queries_all_shards && wrote_ && !gates.HasAllKeys()) return true;
+  // Only a script across shards can wait for such a query.
+  if (row.queries_all_shards() && !gates.HasAllKeys()) return true;
   if (row.keys.empty()) return row.uses_all_keys() && !gates.HasAllKeys();
   // The source of a migration has sent the script here for its declared keys, and may still have others.
   return session_.asking || !SortPatternArguments(row, argv).empty() || !gates.RouteOf(session_, row, argv).is_local();

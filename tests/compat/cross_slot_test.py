@@ -95,7 +95,7 @@ def contents(client, keys):
 def events_by_key(client, subscriber):
     client.ok("MSET", *(word for key in KEYS for word in (key, "the last event of its shard")))
     events = collections.defaultdict(list)
-    while sum(not channel.count(b"{") for channel in events) < len(KEYS):
+    while sum(not channel.count(b"{") and b"set" in names for channel, names in events.items()) < len(KEYS):
         channel, event = next_message(subscriber)[2:]
         events[channel].append(event)
     return events
@@ -104,7 +104,7 @@ def events_by_key(client, subscriber):
 @pytest.mark.long_form(5, requests=30_000)
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_random_requests(options, protocol):
-    shared = {"notify_keyspace_events": "KA", "enable_debug_command": "yes"}
+    shared = {"notify_keyspace_events": "KAn", "enable_debug_command": "yes"}
     cluster, single = (
         ProxiedShards(options.server, cluster_databases=2, appendonly="yes", **shared),
         Server(options.server, **shared).start(),

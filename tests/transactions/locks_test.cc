@@ -29,6 +29,32 @@ TEST(Locks, OnlyCompatibleModesShareASlot) {
   }
 }
 
+TEST(Locks, OnlyRequestsWithACommonDatabaseConflict) {
+  Locks locks;
+  const auto write = [](Databases databases) {
+    return Locks::Request{.slots = {1}, .mode = Mode::kWrite, .databases = databases};
+  };
+  Locks::Request first = write(OnlyDatabase(0)), both = write(OnlyDatabase(0) | OnlyDatabase(1)),
+                 second = write(OnlyDatabase(1)), third = write(OnlyDatabase(2));
+  for (auto* request : {&first, &both, &second, &third}) locks.Add(*request);
+  EXPECT_TRUE(first.is_held() && third.is_held());
+  EXPECT_FALSE(locks.IsHeld(Mode::kWrite, 1, OnlyDatabase(1)));
+  EXPECT_EQ(locks.Remove(first), Granted{&both});
+  EXPECT_EQ(locks.Remove(both), Granted{&second});
+}
+
+TEST(Locks, VeryManyDatabasesTakeTurns) {
+  Locks locks;
+  std::list<Locks::Request> requests;
+  for (int db = 0; db < 100; ++db)
+    locks.Add(requests.emplace_back(Locks::Request{.slots = {1}, .mode = Mode::kWrite, .databases = OnlyDatabase(db)}));
+  for (Locks::Request& request : requests) {
+    EXPECT_TRUE(request.is_held());
+    locks.Remove(request);
+  }
+  EXPECT_FALSE(locks.IsHeld(Mode::kWrite));
+}
+
 // A script without declared keys begins so.
 TEST(Locks, ALockCountsOnlyOnceItHasASlot) {
   Locks locks;

@@ -203,7 +203,7 @@ std::unique_ptr<Call> StartQuery(const CommandContext& ctx, ShardTask task, std:
                                  std::function<void(Outcome)> done) {
   std::vector<std::string> patterns = {"*"};
   if (!task.all_keys) patterns = PermittedPatterns(ctx, KeyUse::kRead, task.db);
-  task.isolated &= !task.allow_partial && ctx.config.proxy_atomic_multi_key;
+  task.isolated &= !task.allow_partial && ctx.config.proxy_atomic_multi_key && !ctx.session.has_locked_all_keys;
   return std::make_unique<Query>(ctx.services.shards, std::move(task), std::move(patterns), std::move(merge),
                                  std::move(done));
 }

@@ -154,7 +154,7 @@ bool ShowsUncommitted(Services& services, std::string_view work) {
   return !ForEachItem(work, services.keyspace.database_count(), [&](Item item, int, Argv argv) {
     const std::string_view fetch[] = {"EXISTS", argv[0]};
     if (item == Item::kFetch) return is_settled(fetch);
-    return item == Item::kRun ? is_settled(argv) : item != Item::kPreview;
+    return item == Item::kRun ? is_settled(argv) : item != Item::kPreview && item != Item::kScan;
   });
 }
 

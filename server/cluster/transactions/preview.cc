@@ -25,6 +25,11 @@ std::string Preview::Run(const Session& client, std::string_view items, size_t l
       CommandContext ctx = ContextOf(session, session.reply, *client.last_command, argv);
       return AppendCopy(ctx, argv[0], Excerpt::Parse(argv), limit, result);
     }
+    if (item == Item::kScan && argv.size() > 2) {
+      Clone(db, argv[2]);
+      CommandContext ctx = ContextOf(session, session.reply, *client.last_command, argv);
+      result = RunScanSteps(ctx);
+    }
     if (item != Item::kEffect && item != Item::kRun) return true;
     const CommandRow* row = ExecutableRow(services_.commands.FindInLog(argv), argv.size());
     if (row == nullptr || row->group == Group::kScripting) return false;

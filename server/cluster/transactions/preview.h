@@ -21,6 +21,7 @@ class Preview final : private TrialKeyspace {
   // `items` has settings, the effects that the overlay lacks, and then a question:
   //
   //   kFetch   the result is the copy
+  //   kScan    the result is the replies
   //   kRun     the result is the reply, and then the effects and events
   //
   // The result is empty if the command needs keys that it does not name, or if the copy would exceed `limit`.

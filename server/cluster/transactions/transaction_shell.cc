@@ -160,11 +160,12 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
   std::swap(session.out, other_output_);
   protocol::ReplyWriter writer(&session.out, session.reply.version());
   auto transfer_left = static_cast<size_t>(services_.config.proxy_max_transfer);
-  bool yields = false, has_changed = false;
+  bool yields = false, no_touch = session.no_touch, has_changed = false;
   is_running_ = true;
   const bool complete = ForEachItem(work, keyspace.database_count(), [&](Item item, int db, Argv argv) {
     session.db = db;
     yields |= item == Item::kYields;
+    no_touch |= item == Item::kNoTouch;
     if (item == Item::kSettings) {
       keyspace.SetNow(commit_time_ms_.value_or(protocol::ParseInt64(argv[0]).value_or(now_before)));
       writer.set_version(argv.back() == "3" ? 3 : 2);
@@ -173,7 +174,14 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
       services_.pubsub.NotifyKeyspace(db, argv[0][0], argv[1], argv[2], argv.subspan(3));
     } else if (item == Item::kFetch && session.last_command != nullptr) {
       CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
-      return Fetch(ctx, yields, transfer_left);
+      const bool was_no_touch = std::exchange(session.no_touch, no_touch);
+      const bool fits = Fetch(ctx, yields, transfer_left);
+      session.no_touch = was_no_touch;
+      services_.scheduler.KeepAlive();
+      return fits;
+    } else if (item == Item::kScan && session.last_command != nullptr) {
+      CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
+      writer.Bulk(RunScanSteps(ctx));
     } else if (item == Item::kPreview && session.last_command != nullptr) {
       if (preview_ == nullptr) preview_ = std::make_unique<Preview>(services_);
       const std::string result = preview_->Run(session, argv[0], transfer_left);

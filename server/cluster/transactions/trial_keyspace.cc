@@ -1,6 +1,7 @@
 #include "server/cluster/transactions/trial_keyspace.h"
 
 #include "cluster/base/slot.h"
+#include "server/config/config.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/slice_scheduler.h"
 #include "server/store/compressed_values.h"
@@ -31,6 +32,14 @@ bool ShiftElementExpiries(store::Database& db, std::string_view key, int64_t ms)
   return has_expiries;
 }
 
+void CopyUsage(const store::Keyspace& from, store::EntryRef entry, store::Database& to) {
+  if (from.counts_uses()) return to.SetFrequency(entry.key(), from.Frequency(entry));
+  // A key may have been used after the time of the transaction. Its idle time then wraps around.
+  constexpr uint64_t kIdleSecondsMax = store::Keyspace::kLruClockMask - 3600;
+  if (const uint64_t seconds = from.IdleSeconds(entry); seconds <= kIdleSecondsMax)
+    to.SetIdleSeconds(entry.key(), seconds);
+}
+
 }  // namespace
 
 TrialKeyspace::TrialKeyspace(Services& services)
@@ -47,6 +56,9 @@ TrialKeyspace::Scope::Scope(TrialKeyspace& trial, const Session& session)
       nesting_(trial.services_.unit),
       doing_(trial.services_.unit, &session, /*writes=*/false) {
   trial.services_.unit.Begin();
+  const config::Config& config = trial.services_.config;
+  trial.keyspace_.SetAccessPolicy(trial.services_.keyspace.access_policy(), static_cast<int>(config.lfu_log_factor),
+                                  static_cast<int>(config.lfu_decay_time));
 }
 
 TrialKeyspace::Scope::~Scope() {
@@ -112,6 +124,7 @@ bool TrialKeyspace::LoadClone(int db, std::string_view key) {
   const bool is_stored = entry.object() != nullptr ? keyspace_.db(db).SetObject(key, entry.object()->Clone(), expiry)
                                                    : keyspace_.db(db).SetString(key, entry.AsString(scratch), expiry);
   is_repeating_ = was_repeating;
+  CopyUsage(services_.keyspace, entry, keyspace_.db(db));
   return is_stored;
 }
 

@@ -28,7 +28,7 @@ std::optional<Turns::Turn> Turns::TurnFor(const Footprint& footprint) const {
   const auto& locks = participant_.locks();
   const bool is_primary = !server_state_.is_replica();
   const KeyAccess any_key = std::max(footprint.all_keys, footprint.script_for_all_locks);
-  const bool has_one_database = footprint.only_database && footprint.script_for_all_locks == KeyAccess::kNone;
+  const bool has_one_database = footprint.only_database && footprint.script == KeyAccess::kNone;
   Databases databases = 0;
   if (any_key != KeyAccess::kNone)
     databases = has_one_database ? OnlyDatabase(*footprint.only_database) : kAllDatabases;

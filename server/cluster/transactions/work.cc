@@ -4,9 +4,11 @@
 #include <set>
 
 #include "persistence/rdb/dump.h"
+#include "protocol/ascii.h"
 #include "protocol/raw_reply.h"
 #include "protocol/request_writer.h"
 #include "protocol/resp_parser.h"
+#include "server/execution/execution_unit.h"
 #include "server/rows/command_table.h"
 #include "server/store/compressed_values.h"
 #include "server/store/set_object.h"
@@ -19,8 +21,7 @@ namespace {
 using Texts = std::vector<std::string>;
 
 // The read command is not counted or shown.
-std::string ReplyTo(CommandContext& ctx, std::initializer_list<std::string_view> command) {
-  const Argv argv(command.begin(), command.size());
+std::string ReplyTo(CommandContext& ctx, Argv argv) {
   protocol::OutputBuffer out;
   protocol::ReplyWriter writer(&out);
   CommandContext inner{
@@ -34,7 +35,7 @@ std::string ReplyTo(CommandContext& ctx, std::initializer_list<std::string_view>
 
 // The strings in the reply.
 Texts ReadWith(CommandContext& ctx, std::initializer_list<std::string_view> command) {
-  const std::string reply = ReplyTo(ctx, command);
+  const std::string reply = ReplyTo(ctx, Argv(command.begin(), command.size()));
   Texts texts;
   for (const std::string_view element : protocol::RawElements(reply))
     if (!protocol::IsRawNull(element) && element != ":0\r\n") texts.emplace_back(protocol::RawText(element));
@@ -83,6 +84,18 @@ void AppendStreamExcerpt(const store::Stream& stream, int db, std::string_view k
     if (stream.FindGroup(group) != nullptr) AppendItem(out, Item::kEffect, db, {"XGROUP", "CREATE", key, group, "$"});
 }
 
+constexpr uint64_t kWideScanSteps = 32;
+
+// If few keys match, one call of SCAN can replace many. Empty if it finds more than `count`.
+std::string TryWideScan(CommandContext& ctx, std::vector<std::string_view> argv, uint64_t count) {
+  const std::string wide_count = std::to_string(count * kWideScanSteps);
+  argv.insert(argv.end(), {"COUNT", wide_count});
+  std::string reply = ReplyTo(ctx, argv);
+  const std::vector<std::string_view> elements = protocol::RawElements(reply);
+  if (elements.size() < 2 || protocol::RawElements(elements[1]).size() > count) reply.clear();
+  return reply;
+}
+
 }  // namespace
 
 std::string ExpiryOfMember(store::EntryRef set, std::string_view member) {
@@ -121,6 +134,7 @@ void AddValuesOfWork(const Services& services, std::string_view work, FootprintB
   const int databases = services.keyspace.database_count();
   const auto add = [&](Item item, int db, Argv argv) {
     if (item == Item::kFetch) builder.AddKey(db, argv[0]).reads_value = true;
+    if (item == Item::kScan && argv.size() > 2) builder.AddKey(db, argv[2]).reads_value = true;
     if (item != Item::kRun && item != Item::kEffect) return true;
     if (const CommandRow* row = ExecutableRow(services.commands.FindInLog(argv), argv.size()))
       builder.AddCommand(db, databases, *row, argv, /*has_followers=*/true);
@@ -145,6 +159,58 @@ Excerpt Excerpt::Parse(Argv fetch) {
     return std::min<uint64_t>(protocol::ParseUint64(text).value_or(0), kCountMax);
   };
   return {false, count(fetch[1]), count(fetch[2]), {fetch.begin() + 5, fetch.end()}, fetch[3], fetch[4]};
+}
+
+bool IsCopyOfMissingKey(std::string_view copy) {
+  const std::vector<std::string_view> words =
+      protocol::RawElements(copy.substr(0, protocol::ReplyScanner().Scan(copy)));
+  return words.size() == 3 && protocol::RawText(words[1]) == "DEL";
+}
+
+uint64_t ScanCountOf(const CommandRow& row, Argv argv) {
+  uint64_t count = 10;
+  for (size_t i = CursorIndexOf(row) + 1; i + 1 < argv.size(); ++i)
+    if (protocol::EqualsIgnoreCase(argv[i], "COUNT")) count = protocol::ParseUint64(argv[i + 1]).value_or(count);
+  return count;
+}
+
+std::string RunScanSteps(CommandContext& ctx) {
+  constexpr size_t kBytesMax = 1 << 20;
+  std::vector<std::string_view> argv(ctx.argv.begin() + 1, ctx.argv.end());
+  const CommandRow* row = argv.empty() ? nullptr : ExecutableRow(ctx.services.commands.FindInLog(argv), argv.size());
+  if (row == nullptr || row->can_write() || argv.size() <= CursorIndexOf(*row)) return "-ERR syntax error\r\n";
+  const ExecutionUnit::Nesting nesting(ctx.services.unit);  // so SCAN fails at a slot of another shard
+  const uint64_t steps = protocol::ParseUint64(ctx.argv[0]).value_or(1);
+  const uint64_t count = ScanCountOf(*row, argv);
+  std::string replies, last = ReplyTo(ctx, argv);
+  for (uint64_t step = 1, next_wide_step = 1; step < steps && replies.size() < kBytesMax; ++step) {
+    const std::vector<std::string_view> elements = protocol::RawElements(last);
+    if (elements.size() < 2 || protocol::RawText(elements[0]) == "0") break;
+    argv[CursorIndexOf(*row)] = protocol::RawText(elements[0]);
+    std::string next;
+    if (row->keys.empty() && step >= next_wide_step && step + kWideScanSteps <= steps) {
+      next = TryWideScan(ctx, argv, count);
+      if (next.empty()) next_wide_step = step + 8 * kWideScanSteps;
+    }
+    if (next.empty()) {
+      next = ReplyTo(ctx, argv);
+    } else {
+      step += kWideScanSteps - 1;
+    }
+    if (protocol::IsRawError(next)) break;
+    if (!row->keys.empty() || elements[1] != "*0\r\n") replies += last;
+    last = std::move(next);
+  }
+  return replies + last;
+}
+
+void TouchKeys(store::Keyspace& keyspace, std::string_view items) {
+  ForEachItem(items, keyspace.database_count(), [&keyspace](Item, int index, Argv argv) {
+    store::Database& db = keyspace.db(index);
+    // The lookup would delete an expired key.
+    if (const store::EntryRef entry = db.Peek(argv[0]); entry && !db.IsExpired(entry)) db.Lookup(argv[0]);
+    return true;
+  });
 }
 
 uint64_t BytesThatStay(CommandContext& ctx, std::string_view key, const Excerpt& excerpt) {
@@ -173,9 +239,10 @@ bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerp
   const store::Type type = entry.type();
   const uint64_t size = entry.object() != nullptr ? std::max<uint64_t>(entry.object()->size(), 1) : 1;
   const bool by_score = type == store::Type::kZset && !excerpt.min.empty();
-  const uint64_t available =
-      by_score ? static_cast<uint64_t>(protocol::RawInteger(ReplyTo(ctx, {"ZCOUNT", key, excerpt.min, excerpt.max})))
-               : size;
+  const uint64_t available = by_score
+                                 ? static_cast<uint64_t>(protocol::RawInteger(ReplyTo(
+                                       ctx, std::vector<std::string_view>{"ZCOUNT", key, excerpt.min, excerpt.max})))
+                                 : size;
   const uint64_t wanted = std::min(excerpt.head + excerpt.tail, available);
   const bool is_ordered = type == store::Type::kList || type == store::Type::kZset;
   if (out.size() + (excerpt.whole ? entry.TotalBytes() : is_ordered ? entry.TotalBytes() / size * wanted : 0) > limit)

@@ -27,6 +27,8 @@ enum class Item : char {
   kYields = 'y',         // the fetches that follow leave out the elements that other clients have claimed
   kOverlay = 'i',        // id: the first item of a preview, which continues the earlier ones of that transaction
   kSeed = 'z',           // number: in a preview, for the random choices of its command; version 0.3 ignores it
+  kNoTouch = 'u',        // the fetches that follow are no use of their keys; a node before version 6 ignores it
+  kScan = 'S',           // steps command...: version 6: the reply is a string with the result of RunScanSteps
   // These only state conditions.
   kPermit = 'p',           // a command that the client's user must be permitted
   kKey = 'k',              // key: it must be on this node
@@ -77,6 +79,17 @@ struct Excerpt {
 // Appends effects that create the key of the selected database anew, or delete it. Returns false, possibly before the
 // work, if `out` would exceed `limit`.
 bool AppendCopy(CommandContext& ctx, std::string_view key, const Excerpt& excerpt, size_t limit, std::string& out);
+
+bool IsCopyOfMissingKey(std::string_view copy);
+
+// Takes the arguments of kScan in `ctx`. Runs SCAN, SSCAN, HSCAN or ZSCAN again and again, each time with the last
+// cursor. Returns the replies in RESP 2, at least one. Of SCAN it leaves out those without a name, except the last.
+std::string RunScanSteps(CommandContext& ctx);
+uint64_t ScanCountOf(const CommandRow& row, Argv argv);
+inline size_t CursorIndexOf(const CommandRow& row) { return row.keys.empty() ? 1 : 2; }
+
+// Counts the key of each item as used now.
+void TouchKeys(store::Keyspace& keyspace, std::string_view items);
 
 // The cost of a copy, in bytes, if the value stays at its owner. Otherwise 0.
 uint64_t BytesThatStay(CommandContext& ctx, std::string_view key, const Excerpt& excerpt);

@@ -154,7 +154,7 @@ constexpr CommandRow TtlCommand(std::string_view name, CommandHandler handler, s
                                 std::span<const HistoryEntry> history = {}) {
   return {.name = name,
           .arity = 2,
-          .flags = kReadOnly | kFast | kIgnoresValues,
+          .flags = kReadOnly | kFast | kIgnoresValues | kUntouched,
           .acl = kAclKeyspace,
           .handler = handler,
           .keys = kReadsKey,

@@ -275,7 +275,7 @@ constexpr CommandRow ObjectSubcommand(std::string_view name, CommandHandler hand
                                       std::string_view summary) {
   return {.name = name,
           .arity = 3,
-          .flags = kReadOnly,
+          .flags = kReadOnly | kUntouched,
           .acl = kAclKeyspace,
           .handler = handler,
           .keys = kLooksSecond,
@@ -353,7 +353,7 @@ constexpr CommandRow kMemoryRows[] = {
      .tips = kMemoryDoctorTips},
     {.name = "usage",
      .arity = -3,
-     .flags = kReadOnly | kIgnoresValues,
+     .flags = kReadOnly | kIgnoresValues | kUntouched,
      .handler = MemoryUsageOfKey,
      .keys = kLooksSecond,
      .group = Group::kServer,

@@ -25,7 +25,7 @@ void CountCommands(Client& client, const Plan& plan, size_t shards, bool is_exec
   Session& session = detached.session;
   session.transaction.running = is_exec ? plan.commands.size() : 0;
   for (const Command& command : plan.commands) {
-    if (!command.pieces.empty() || command.reply.empty()) continue;
+    if (!command.pieces.empty() || command.reply.empty() || command.row->queries_all_shards()) continue;
     session.db = command.db;
     Failure failure = Failure::kNone;
     if (protocol::IsRawError(command.reply)) {

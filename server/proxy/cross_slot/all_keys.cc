@@ -1,6 +1,9 @@
 // Commands on all keys among the commands on copies. All slots are locked. The owners list their keys as they were
 // before the transaction, and the copies show which of them it has deleted, and which it has created.
+#include <fmt/format.h>
+
 #include "protocol/ascii.h"
+#include "protocol/request_writer.h"
 #include "server/proxy/cross_slot/copies.h"
 
 namespace tessera::proxy::cross_slot {
@@ -29,6 +32,23 @@ void Copies::RunOnAllKeys(CommandContext& ctx) {
   if (ctx.row.across.merging == Merging::kSum) return ctx.reply.Integer(CountKeys(ctx));
   if (ctx.row.across.merging == Merging::kJoinAggregates) return ReplyWithNames(ctx.reply, ListKeys(ctx, ctx.argv[1]));
   ReplyWithRandomKey(ctx);
+}
+
+// The indexes have the keys as they were before the transaction. The first shard keeps the cursors of search.
+void Copies::RunQuery(CommandContext& ctx) {
+  if (!has_changed_keys_ && !RequireAllSlots(ctx)) return ctx.reply.Null();
+  if (has_changed_keys_ || ctx.session.db != plan_->commands[0].db || !shards_->Of(0).node->has_version_6())
+    Fail(
+        fmt::format("ERR '{}' is not allowed after a write or SELECT in a script with keys of several shards, or "
+                    "during an upgrade. The script has changed nothing",
+                    services_.commands.FullName(ctx.row)));
+  Question question = {.slot = 0, .is_query = true};
+  AppendDirective(question.items, Directive::kQuery, {ctx.reply.version() == 3 ? "3" : "2"});
+  protocol::AppendCommand(ctx.argv, &question.items);
+  const std::string reply = Ask(std::move(question));
+  if (MustStop()) return ctx.reply.Null();
+  loops_.keys.AddReply(reply);
+  ReplyWithBytes(ctx, reply);
 }
 
 // Each key has the same chance, whether its shard has few keys or many, and also if the commands have created it.
@@ -67,12 +87,15 @@ void Copies::Flush(CommandContext& ctx) {
   for (int db = 0; db < keyspace_.database_count(); ++db) {
     if (!is_flushed(db)) continue;
     flushed_.insert(db);
+    has_changed_keys_ = true;
+    result_.has_flushed_indexes |= db == 0;
     keyspace_.db(db).Flush();
   }
   for (auto& [key, copy] : plan_->copies) {
     if (is_flushed(key.db)) {
       copy.state = Copy::State::kWhole;
       DeleteFromOverlay(key);
+      NoteChange(key);
     }
     if (Stays(key)) FetchWholeValue(key);
   }
@@ -84,7 +107,13 @@ void Copies::Flush(CommandContext& ctx) {
 // commands/keys/all_shards.h describes the cursor and the reply. The created keys come in the last step.
 void Copies::Scan(CommandContext& ctx) {
   const auto slot = static_cast<int>(NumberIn(ctx.argv[1]) % cluster::kSlotCount);
-  const std::string reply = RunOnShards(slot, ctx.session.db, ctx.argv);
+  const auto request = [&](std::string_view item) {
+    Question question = {slot, std::string(item)};
+    AppendItem(question.items, Item::kPermit, ctx.session.db, ctx.argv);
+    return std::string(protocol::RawText(Ask(std::move(question))));
+  };
+  const std::string reply = shards_->Of(slot).node->has_version_6() ? TakeScanStep(ctx, /*changes=*/0, request)
+                                                                    : RunOnShards(slot, ctx.session.db, ctx.argv);
   if (MustStop()) return ctx.reply.Null();
   if (protocol::IsRawError(reply)) return ctx.reply.Error(protocol::RawText(reply));
   const std::string_view cursor = protocol::RawText(ElementAt(reply, 0));
@@ -108,6 +137,7 @@ std::vector<std::string> Copies::ListKeys(const CommandContext& ctx, std::string
   AppendReplies(of_shards, replies);
   std::vector<std::string> names;
   for (const std::string_view reply : replies) AddRemainingKeys(ctx.session.db, reply, names);
+  loops_.keys.AddList(Words(names.begin(), names.end()));
   AddCreatedKeys(ctx.session.db, ReadCopies(ctx, command), names);
   return names;
 }
@@ -124,9 +154,13 @@ int64_t Copies::CountKeys(const CommandContext& ctx) {
 
 // Empty if the run must stop.
 std::string Copies::RunOnShards(int slot, int db, Argv argv) {
-  std::vector<Question> questions = {{slot}};
-  AppendItem(questions[0].items, Item::kRun, db, argv);
-  std::vector<Question> answered = Await(std::move(questions));
+  Question question = {slot};
+  AppendItem(question.items, Item::kRun, db, argv);
+  return Ask(std::move(question));
+}
+
+std::string Copies::Ask(Question question) {
+  std::vector<Question> answered = Await({std::move(question)});
   return answered.empty() ? std::string() : std::move(answered[0].reply);
 }
 
@@ -134,6 +168,7 @@ std::string Copies::RunOnShards(int slot, int db, Argv argv) {
 bool Copies::Exists(const Key& key) {
   if (!plan_->copies.contains(key)) return true;
   if (!Stays(key)) return static_cast<bool>(keyspace_.db(key.db).Peek(key.name));
+  if (plan_->copies.at(key).changes == 0) return true;
   std::string exists;
   AppendItem(exists, Item::kRun, key.db, {"EXISTS", key.name});
   return Preview(key, exists) == kYes;

@@ -42,13 +42,14 @@ void Copies::Begin(Plan& plan, Shards& shards, const Session& client, std::strin
   plan_ = &plan;
   shards_ = &shards;
   detached_.emplace(client);
+  detached_->session.no_touch = client.no_touch;
   detached_->session.draws = plan.draws;
   if (plan.draws != nullptr) plan.draws->Rewind();
   client_tracks_ = client.tracking != nullptr;
   id_ = std::move(id);
   time_us_ = time_us;
   effect_bytes_ = loaded_bytes_ = 0;
-  sends_values_ = false;
+  sends_values_ = has_changed_keys_ = false;
   keyspace_.SetNow(std::ranges::min_element(shards.all(), {}, &Shard::now_ms)->now_ms);
   keyspace_.SeedRandom(static_cast<uint64_t>(time_us));
   fiber_.Assign([this] { RunCommands(); });
@@ -70,9 +71,10 @@ std::optional<Copies::Result> Copies::Continue(Error failure) {
   }
   Clear();
   changes_.clear();
+  loops_ = {};
   deletions_ = {};
   replaceable_.clear();
-  first_keys_.clear();
+  first_keys_ = decltype(first_keys_)();
   flushed_.clear();
   detached_.reset();
   return std::exchange(result_, {});
@@ -107,6 +109,7 @@ void Copies::RunCommands() {
     session.db = command.db;
     session.last_command = command.row;
     const bool is_exec = session.transaction.open = command.row->has(kEndsTransaction);
+    if (command.is_script()) loops_.keys.AddList(Argv(command.argv).subspan(3));
     Call(session, session.reply, *command.row, command.argv);
     EndPart();
     if (command.guesses != nullptr && !MustStop()) command.guesses->Learn(undeclared_keys_);
@@ -132,7 +135,7 @@ void Copies::EndPart() {
 
 Error Copies::RefusalInScript(const CommandRow& row) const {
   const bool is_emulated = row.is_forwarded_as(Forwarding::kAllKeys) || row.is_forwarded_as(Forwarding::kScan) ||
-                           row.is_forwarded_as(Forwarding::kFlush);
+                           row.is_forwarded_as(Forwarding::kFlush) || row.queries_all_shards();
   const bool needs_node = row.keys.empty() && (row.has(kWrite | kAdmin | kShowsAnyKey) || row.group == Group::kModule);
   const bool needs_index = row.name.starts_with("ft.") && !row.name.starts_with("ft.sug");
   if (is_emulated || (!needs_node && !needs_index && !row.uses_all_keys() && IsSupported(row))) return {};
@@ -149,18 +152,43 @@ void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandR
   CommandContext ctx = ContextOf(session, reply, row, argv);
   const int64_t began_us = HeldUs();
   const uint64_t errors = reply.error_count();
-  if (row.uses_all_keys()) {
+  if (row.queries_all_shards()) {
+    RunQuery(ctx);
+  } else if (row.uses_all_keys()) {
     RunOnAllKeys(ctx);
+  } else if (command_->is_script() && ListsElements(row)) {
+    RunAndKeepNames(ctx);
   } else {
     RunOnKeys(ctx);
   }
+  if (plan_->has_script && !row.is_script() && !IsDeletion(row) && !row.has(kUntouched | kPubsub))
+    for (const RequestKey& key : KeysOf(ctx))
+      if (const auto copy = plan_->copies.find({key.db, std::string(key.name)}); copy != plan_->copies.end())
+        copy->second.is_used = true;
+  if (command_->is_script() && row.has(kWrite) && !MustStop()) ListNextPops(ctx);
   outcome_ = {};
   using Failure = CommandContext::Failure;
   command_->is_error_counted = ctx.failure == Failure::kCounted;
   // The command of the client is recorded when its request has ended (accounting.h).
   if (&session == &detached_->session || MustStop()) return;
+  if (row.queries_all_shards()) return;  // its shard has recorded it
   const Failure failure = reply.error_count() != errors ? Failure::kNew : Failure::kNone;
   RecordCommand(ctx, detached_->session, {.duration_us = HeldUs() - began_us, .failure = failure});
+}
+
+void Copies::ReplyWithBytes(CommandContext& ctx, std::string_view reply) {
+  protocol::OutputBuffer bytes;
+  protocol::ReplyWriter writer(&bytes, ctx.reply.version());
+  bytes.Append(reply);
+  ctx.reply.Splice(writer);
+}
+
+void Copies::NoteChange(const Key& key) {
+  has_changed_keys_ = true;
+  const auto copy = plan_->copies.find(key);
+  if (copy == plan_->copies.end()) return;
+  copy->second.digest = 0;
+  ++copy->second.changes;
 }
 
 std::string Copies::ReadCopies(const CommandContext& ctx, Argv argv) {
@@ -177,15 +205,19 @@ void Copies::RunOnKeys(CommandContext& ctx) {
   if (plan_->MayUsePreviews() && !row.is_script())
     for (const RequestKey& key : KeysOf(ctx)) keys.insert({key.db, std::string(key.name)});
   // A shard channel is no key, but its message is an effect for the owner of its slot.
-  if (command_->is_script()) Fetch(keys, OnlyNeedsExistence(row) && row.has(kWrite) ? Use::kDeletion : Use::kAny);
+  if (command_->is_script()) Fetch(keys, IsDeletion(row) ? Use::kDeletion : Use::kAny);
+  if (MustStop()) return ctx.reply.Null();
   if (row.has(kPubsub)) keys.clear();
   if (keys.size() == 1 && NeedsPreview(ctx, *keys.begin())) return RunAtOwner(ctx, *keys.begin());
+  const bool has_one_key = keys.size() == 1;
+  const auto has_copy = [this](const Key& key) { return !Stays(key); };
+  std::erase_if(keys, has_copy);
   for (const Key& key : keys)
-    if (Stays(key) && plan_->copies.at(key).previews_left-- <= 0) FetchWholeValue(key);
-  if (keys.size() == 1 && Stays(*keys.begin()) && MayRunAtOwner(row)) return RunAtOwner(ctx, *keys.begin());
-  for (const Key& key : keys)
-    if (Stays(key)) LoadExcerpt(ctx, key);
-  std::erase_if(keys, [this](const Key& key) { return !Stays(key); });
+    if (ShouldTravel(key)) FetchWholeValue(key);
+  std::erase_if(keys, has_copy);
+  if (has_one_key && !keys.empty() && MayRunAtOwner(row)) return RunAtOwner(ctx, *keys.begin());
+  for (const Key& key : keys) LoadExcerpt(ctx, key);
+  std::erase_if(keys, has_copy);
   if (PatternsOf(row, ctx.argv)) FetchKeysOfPatterns(ctx);
   if (MustStop()) return ctx.reply.Null();
   bool has_converted_times = false;
@@ -228,8 +260,10 @@ std::string& Copies::EffectsFor(std::string_view key) {
 void Copies::AddEffects(CommandContext& ctx, bool as_values) {
   auto& effects = command_->effects;
   const size_t first = effects.size();
-  for (const Key& key : outcome_.changed)
-    if (const auto copy = plan_->copies.find(key); copy != plan_->copies.end()) copy->second.digest = 0;
+  for (const Key& key : outcome_.changed) NoteChange(key);
+  // Such a command has changed something that WATCH does not see.
+  if (outcome_.changed.empty() && !outcome_.propagated.empty() && !ctx.row.has(kPubsub))
+    for (const RequestKey& key : KeysOf(ctx)) NoteChange({key.db, std::string(key.name)});
   for (const auto& [db, argv] : outcome_.propagated) {
     const Words command(argv.begin(), argv.end());
     if (const std::optional<int> slot = OnlySlotOf(services_.commands, command)) {
@@ -300,7 +334,8 @@ void Copies::AddValues(CommandContext& ctx) {
   const int selected = ctx.session.db;
   for (const auto& [db, key] : std::exchange(outcome_.changed, {})) {
     ctx.session.db = db;
-    if (plan_->small_bytes != UINT64_MAX && !Stays({db, key})) {
+    // The owner sends the event `new` only for the effects that it gets.
+    if (plan_->small_bytes != UINT64_MAX && !ctx.TellsOfNewKeys() && !Stays({db, key})) {
       const Effect value = {command_, command_->effects.size()};
       for (const Effect& earlier : std::exchange(replaceable_[{db, key}], {value}))
         effect_bytes_ -= std::exchange(earlier.items(), {}).size();

@@ -13,19 +13,23 @@
 //
 //   copies.cc          runs the commands, and collects their effects
 //   remote_values.cc   gets values and replies from the owners
+//   loops.cc           requests in batches what a loop will need
 //   all_keys.cc        KEYS, SCAN, FLUSHDB and the like
 //
 // Owned by CopiesPool; loop thread.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "cluster/base/slot.h"
 #include "protocol/error.h"
 #include "server/cluster/transactions/trial_keyspace.h"
+#include "server/proxy/cross_slot/loop_keys.h"
 #include "server/proxy/cross_slot/plan.h"
 #include "server/proxy/cross_slot/shards.h"
 #include "server/threads/fiber.h"
@@ -53,6 +57,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
     std::optional<Wait> wait = {};
     bool conditions_hold = true;                        // of EXEC; otherwise nothing else has run
     std::optional<bool> first_write_needs_memory = {};  // of a script
+    bool has_flushed_indexes = false;
   };
 
   bool has_stack() const { return fiber_.has_stack(); }
@@ -78,6 +83,8 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   RequestKeys KeysOf(const CommandContext& ctx) const {
     return {ctx.row, ctx.argv, ctx.session.db, keyspace_.database_count()};
   }
+  static void ReplyWithBytes(CommandContext& ctx, std::string_view reply);
+  void NoteChange(const Key& key);
   // The reply in RESP 2, of a command that changes nothing.
   std::string ReadCopies(const CommandContext& ctx, Argv argv);
 
@@ -90,6 +97,17 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   enum class Use : uint8_t { kAny, kWholeValue, kDeletion };
   // Afterwards the keys have copies, or are known to stay at their owners.
   void Fetch(const std::set<Key>& keys, Use use);
+  using KeyAndCopy = std::pair<const Key, Copy>;
+  struct Fetches {
+    std::vector<Question> questions;
+    std::vector<KeyAndCopy*> copies;  // one for each question
+  };
+  // Returns false if the copy can serve without another fetch.
+  bool PrepareFetch(const Key& key, Copy& copy, Use use, bool is_only_key);
+  void AddFetch(Fetches& fetches, KeyAndCopy& entry);
+  // Returns false if the key is known.
+  bool AddGuess(Fetches& fetches, Key key, uint64_t small_bytes);
+  bool HasCapacityFor(size_t bytes) const;
   void OnFirstUse(const Key& key, Copy& copy);
   std::vector<std::string> GuessNextKeys(const Key& latest) const;
   void FetchKeysOfPatterns(const CommandContext& ctx);
@@ -103,10 +121,51 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   // Returns the owner's result. Empty if the run must stop.
   std::string Preview(const Key& key, std::string_view items);
   void FetchWholeValue(const Key& key);
+  // Counts a preview of a value that stays. Returns true if a copy is cheaper by now.
+  bool ShouldTravel(const Key& key);
+  std::string PreviewCommand(const CommandContext& ctx, const Key& key);
   void RunAtOwner(CommandContext& ctx, const Key& key);
   void LoadExcerpt(const CommandContext& ctx, const Key& key);
 
+  // ---- loops.cc
+  using EarlyPreviews = std::unordered_map<const Copy*, std::string>;  // of one command; empty once it is taken
+  struct ScanSteps {
+    std::string replies = {};
+    size_t taken_bytes = 0;
+    std::string cursor = {};  // of the next reply
+    uint64_t steps = 1;       // of the next request
+    uint64_t changes = 0;
+  };
+  struct Pops {
+    uint64_t count = 0, listed = 4;  // fewer are no loop
+  };
+  struct Loops {
+    LoopKeys keys;
+    std::vector<KeyAndCopy*> existing;              // at their owners
+    std::map<std::string, EarlyPreviews> previews;  // by the command without its key
+    size_t preview_bytes = 0;
+    std::map<std::string, ScanSteps> scans;  // by the command without its cursor
+    std::map<Key, Pops> pops;
+  };
+  void RunAndKeepNames(CommandContext& ctx);
+  // A loop may also pop its names one by one.
+  void ListNextPops(const CommandContext& ctx);
+  void AddKeysOfLoop(Fetches& fetches, Use use);
+  // Null if the result could differ from that of an early preview.
+  EarlyPreviews* EarlyPreviewsOf(const CommandContext& ctx, const Key& key);
+  bool HasEarlyPreview(const CommandContext& ctx, const Key& key);
+  // Empty if there is none.
+  std::string TakeEarlyPreview(const CommandContext& ctx, const Key& key);
+  void PreviewBatch(const CommandContext& ctx, const Key& key, size_t bytes_left, EarlyPreviews& previews);
+  // Returns the reply to a command with a cursor. `request` returns the owner's result of a kScan. Its steps are valid
+  // while `changes` stays the same.
+  std::string TakeScanStep(const CommandContext& ctx, uint64_t changes,
+                           const std::function<std::string(std::string_view item)>& request);
+
   // ---- all_keys.cc
+  void RunQuery(CommandContext& ctx);
+  // The reply to one question. Empty if the run must stop.
+  std::string Ask(Question question);
   void RunOnAllKeys(CommandContext& ctx);
   void Flush(CommandContext& ctx);
   void Scan(CommandContext& ctx);
@@ -147,6 +206,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
     if (!result_.first_write_needs_memory) result_.first_write_needs_memory = needs_memory;
   }
   void Call(Session& session, protocol::ReplyWriter& reply, const CommandRow& row, Argv argv) override;
+  bool IsFull() const override { return plan_->is_full && !result_.first_write_needs_memory; }
   bool MustStop() const override { return static_cast<bool>(result_.error); }
   void OnKilled() override { result_.error = "ERR Script killed by user with SCRIPT KILL..."; }
 
@@ -159,6 +219,8 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   Shards* shards_ = nullptr;
   bool clocks_differ_ = false, client_tracks_ = false;
   bool sends_values_ = false;  // some effects are whole values, which their owners build anew
+  bool has_changed_keys_ = false;
+  Loops loops_;
   Command* command_ = nullptr;
   Result result_;
   int64_t time_us_ = 0, part_began_us_ = 0;
@@ -169,10 +231,10 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   // The effects on a key since its last whole value, if no other command depends on them. The next whole value replaces
   // them, so a temporary key travels only once.
   std::map<Key, std::vector<Effect>> replaceable_;
-  std::map<int, const Key*> first_keys_;           // by slot
-  std::vector<std::string> undeclared_keys_;       // the first ones of the running script
-  std::set<int> flushed_;                          // databases whose keys are all among the copies
-  std::optional<std::set<Key>> keys_of_patterns_;  // while FetchKeysOfPatterns collects them
+  std::unordered_map<int, const Key*> first_keys_;  // by slot
+  std::vector<std::string> undeclared_keys_;        // the first ones of the running script
+  std::set<int> flushed_;                           // databases whose keys are all among the copies
+  std::optional<std::set<Key>> keys_of_patterns_;   // while FetchKeysOfPatterns collects them
 };
 
 }  // namespace tessera::proxy::cross_slot

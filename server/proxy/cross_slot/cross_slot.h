@@ -6,6 +6,7 @@
 //   copies.h     runs commands on the copies, and collects their effects
 //   copies_pool.h  keeps the keyspaces and stacks for that
 //   key_guesses.h  the undeclared keys that a script will probably use next
+//   loop_keys.h  the same for the keys of a loop
 //   shards.h     the shards of one attempt, and the work of each
 //   steps.h      the requests and replies of one attempt
 //   driver.cc    sends these steps, tries again, and blocks

@@ -17,6 +17,7 @@
 #include "protocol/error_kind.h"
 #include "protocol/resp_parser.h"
 #include "server/clients/clients.h"
+#include "server/cluster/shards/shards.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
 #include "server/execution/draws.h"
@@ -30,6 +31,7 @@
 #include "server/proxy/cross_slot/steps.h"
 #include "server/proxy/cross_slot/wake_order.h"
 #include "server/proxy/forwarding.h"
+#include "server/search/cluster/flushes.h"
 
 namespace tessera::proxy::cross_slot {
 namespace {
@@ -38,6 +40,7 @@ using Outcome = Coordinator::Outcome;
 using Result = Coordinator::Result;
 
 constexpr int kConflictsMax = 3;
+constexpr size_t kLongLoopKeys = 256;
 
 constexpr std::string_view kOutcomeUnknown =
     "UNCOMMITTED A shard did not confirm the command. The outcome is unknown: it is applied on all shards or on none";
@@ -214,17 +217,43 @@ class Driver final : public Operation {
     if (trial_.error) return Retry(std::exchange(trial_.error, {}).text());
     if (outcome != Outcome::kCommitted)
       return Retry(steps_->refusal().empty() ? "CLUSTERDOWN it has lost its locks" : steps_->refusal());
+    if (HasFlushedIndexes()) return DropIndexes();
     if (steps_->kind() != Coordinator::Kind::kReads || !plan_->uses_copies) return Conclude();
     RunOnCopies();
+  }
+
+  bool HasFlushedIndexes() const {
+    return trial_.has_flushed_indexes || std::ranges::any_of(plan_->commands, [this](const Command& command) {
+             return trial_.conditions_hold && command.row->is_forwarded_as(Forwarding::kFlush) &&
+                    (command.db == 0 || command.row->databases == NamedDatabases::kEvery);
+           });
+  }
+
+  // A shard keeps the definitions until it knows that all others are flushed too.
+  void DropIndexes() {
+    const shards::Command command = {"FT._VERSIONS", "-", std::string(search::kEndFlushRequest)};
+    services_.shards.SendDetached({shards::Request{shards_.all()[0].node->id, {command}}},
+                                  [resume = Suspend([this] { Conclude(); })](const auto& /*responses*/) { resume(); });
   }
 
   void Retry(const std::string& error) {
     Enter(State::kBetweenAttempts, {State::kStepping, State::kOnCopies});
     if (HasStoppedWaiting()) return EndWaiting();
+    const size_t loop_keys = plan_->ForgetKeysOfLoops();
+    // A long loop would meet further locks.
+    if (error == transactions::kLockedByOther && loop_keys >= kLongLoopKeys) {
+      plan_->uses_all_slots = true;
+    } else if (loop_keys != 0 && error != kPlanHasChanged && MayBeDueToGuess(error)) {
+      plan_->looks_ahead = false;
+    }
     if (std::exchange(has_guessed_, false)) {
       plan_->StopGuessing();
       if (MayBeDueToGuess(error)) return RetryOrFail(kPlanHasChanged);
     }
+    // The script runs again, so that it gets this error from its command, and can catch it.
+    if (IsErrorOf(error, ErrorKind::kOutOfMemory) && plan_->has_script && !is_exec() &&
+        !std::exchange(plan_->is_full, true))
+      return RetryOrFail(kPlanHasChanged);
     // The next attempt waits for the slots that this one has found. With all slots, it cannot fail in this way.
     if (error == transactions::kLockedByOther && ++conflicts_ >= kConflictsMax) plan_->uses_all_slots = true;
     // ASK slot node
@@ -281,6 +310,7 @@ class Driver final : public Operation {
 
   void AskShards() {
     if (const Error error = DurationRefusal()) return ContinueOnCopies(error);
+    if (copies_->questions()[0].is_query) return SendQuery(copies_->questions()[0]);
     for (const Question& question : copies_->questions()) {
       has_guessed_ |= question.is_guess;
       if (question.slot >= 0 && !question.is_guess)
@@ -312,6 +342,17 @@ class Driver final : public Operation {
     });
   }
 
+  void SendQuery(Question& question) {
+    Part part = BeginStep(shards_.Of(question.slot));
+    part.request += question.items;
+    Send({std::move(part)}, [this, &question](std::span<Part> answered) {
+      const std::string error(protocol::IsRawError(answered[0].reply) ? protocol::RawText(answered[0].reply) : "");
+      if (!error.empty() && RefusalIn(error) != Refusal::kNone) return ContinueOnCopies(error);
+      question.reply = std::move(answered[0].reply);
+      ContinueOnCopies({});
+    });
+  }
+
   void OnEndOfRun() {
     assert(state_ == State::kOnCopies && copies_ == nullptr);
     if (!trial_.error) trial_.error = DurationRefusal();
@@ -323,7 +364,10 @@ class Driver final : public Operation {
       writers = shards_.SetEffects(*plan_);
       trial_.error = SizeRefusal();
     }
-    steps_->set_may_exceed_memory(!is_exec() && trial_.first_write_needs_memory == false);
+    if (!trial_.error && plan_->has_script) shards_.SetUsedKeys(*plan_);
+    // The effects of a command such as SMOVE need memory, but maxmemory does not refuse the command itself.
+    steps_->set_may_exceed_memory(!is_exec() &&
+                                  !trial_.first_write_needs_memory.value_or(plan_->commands[0].row->has(kDenyOom)));
     coordinator().SetWriters(trial_.error ? std::vector<size_t>() : std::move(writers));
     Continue();
   }

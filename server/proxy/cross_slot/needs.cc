@@ -127,6 +127,18 @@ OrderUse OrderUseOf(const CommandRow& row) {
   return has_tip("nondeterministic_output") ? OrderUse::kDraw : OrderUse::kNone;
 }
 
+bool MayDraw(const CommandRow& row) {
+  return !row.has(kUntouched) && OrderUseOf(row) != OrderUse::kCursor &&
+         std::ranges::count(row.tips, "nondeterministic_output") != 0;
+}
+
+bool ListsElements(const CommandRow& row) {
+  using enum Group;
+  if (row.group == kList || row.group == kSet || row.group == kSortedSet)
+    return row.has(kWrite) ? !row.has(kDenyOom) : !row.has(kFast) && !MayDraw(row);
+  return (row.group == kHash || row.group == kGeo) && row.has(kReadOnly) && !row.has(kFast) && !MayDraw(row);
+}
+
 bool HasStreamOption(Argv argv, std::string_view option) { return FindStreamOption(argv, option) != 0; }
 
 std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv) {

@@ -24,6 +24,11 @@ Need NeedOf(const CommandRow& row, Argv argv);
 enum class OrderUse : uint8_t { kNone, kListing, kCursor, kDraw };
 OrderUse OrderUseOf(const CommandRow& row);
 
+// Whether its result may depend on chance.
+bool MayDraw(const CommandRow& row);
+// Whether the reply may list elements of a collection, and cannot be much larger than that.
+bool ListsElements(const CommandRow& row);
+
 // Whether an option of XREAD or XREADGROUP is given.
 bool HasStreamOption(Argv argv, std::string_view option);
 // Of a valid XREADGROUP.
@@ -33,6 +38,8 @@ std::optional<std::string_view> ConsumerGroupOf(const CommandRow& row, Argv argv
 inline bool OnlyNeedsExistence(const CommandRow& row) {
   return row.group == Group::kGeneric && row.across.splitting.step == 1;
 }
+
+inline bool IsDeletion(const CommandRow& row) { return OnlyNeedsExistence(row) && row.has(kWrite); }
 
 // The others depend on the client's session, or on whether a script runs.
 inline bool MayRunAtOwner(const CommandRow& row) {

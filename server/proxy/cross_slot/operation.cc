@@ -40,6 +40,13 @@ void Operation::RunAside(std::function<void()> work, std::function<void()> then)
   });
 }
 
+std::function<void()> Operation::Suspend(std::function<void()> then) {
+  Hold(Part::Kind::kStep, std::move(then));
+  return [&client = client_, alive = client_lifetime_] {
+    if (!alive.expired()) client.queue().EndHold();
+  };
+}
+
 bool Operation::HasWaitedTooLong(Refusal refusal) {
   if (refusal == Refusal::kOverdue) return true;
   const int64_t now_ms = proxy_.loop().now().mono_ms();

@@ -34,6 +34,8 @@ class Operation : public std::enable_shared_from_this<Operation> {
   void RetryOrFail(std::string_view error);
   // Runs `work` from the event loop, where it may serve other clients. The client may be gone afterwards.
   void RunAside(std::function<void()> work, std::function<void()> then);
+  // `then` runs after the returned function has been called, unless the client has gone.
+  std::function<void()> Suspend(std::function<void()> then);
   void ResetTimeout() { failing_since_ms_ = migrating_since_ms_ = attempts_ = 0; }
 
   Client& client_;

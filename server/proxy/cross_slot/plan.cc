@@ -27,6 +27,7 @@ void SplitStreamRead(Command& command) {
 
 // A script may use any key, and the rules of a time series those of its slot.
 bool MayNeedOtherKeys(const Command& command) {
+  if (command.on_copies && command.row->queries_all_shards()) return true;
   return command.is_script() || command.has_patterns || (command.on_copies && command.row->name.starts_with("ts."));
 }
 
@@ -93,8 +94,10 @@ Plan::Plan(const Rules& rules, int db, int databases, uint64_t small_bytes_max, 
   const auto flushes = [](const Command& command) { return command.row->is_forwarded_as(Forwarding::kFlush); };
   const bool only_sorts = commands.size() == 1 && commands[0].has_patterns;
   if (!may_ask_owners || only_sorts || std::ranges::any_of(commands, flushes)) small_bytes = UINT64_MAX;
+  constexpr size_t kFewKeysMax = 64;
+  const bool has_loop = has_script && commands.size() == 1 && copies.size() > kFewKeysMax;
   for (auto& [key, copy] : copies) {
-    copy.excerpt.small_bytes = small_bytes;
+    copy.excerpt.small_bytes = has_loop ? std::min(small_bytes, kSmallBytesInLoop) : small_bytes;
     // A script could read the key after another command has changed its excerpt.
     copy.excerpt.whole |= may_need_other_keys && commands.size() > 1;
   }
@@ -106,6 +109,8 @@ void Plan::Divide(const Rule& rule, Command& command) {
   if (command.is_script() || command.has_patterns || row.has(kEndsTransaction) ||
       (rule.parent != nullptr && rule.parent->across.needs == Needs::kFieldsets)) {
     command.on_copies = true;
+  } else if (row.queries_all_shards() && !writes) {
+    command.on_copies = uses_all_slots = true;
   } else if (rule.in_transaction == Rule::InTransaction::kAllShards) {
     uses_all_slots = true;
     // A shard that lacks one of the two databases then refuses the whole transaction.
@@ -171,6 +176,14 @@ bool Plan::UsesCopiesAfterSwap() const {
 void Plan::StopGuessing() {
   std::erase_if(copies, [](const auto& copy) { return copy.second.is_guess; });
   for (Command& command : commands) command.guesses.reset();
+}
+
+size_t Plan::ForgetKeysOfLoops() {
+  return std::erase_if(copies, [this](const auto& entry) {
+    const bool forgets = entry.second.is_of_loop && !entry.second.has_failed_preview;
+    if (forgets) other_key_bytes -= kBytesPerCopy + entry.first.name.size();
+    return forgets;
+  });
 }
 
 void Plan::ClearReplies() {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "server/cluster/transactions/turns.h"
@@ -21,8 +22,17 @@ namespace tessera::proxy::cross_slot {
 using transactions::Key;
 using Words = std::vector<std::string_view>;
 
+struct KeyHash {
+  size_t operator()(const Key& key) const { return std::hash<std::string>()(key.name) + static_cast<size_t>(key.db); }
+};
+
 // In place of a slot.
 inline constexpr int kAnyShard = -1, kEveryShard = -2;
+
+// The memory of a copy, without its name and its value.
+inline constexpr size_t kBytesPerCopy = 256;
+// Among many keys, a larger value stays at its owner. Their previews share a round trip.
+inline constexpr uint64_t kSmallBytesInLoop = 4 << 10;
 
 struct Piece {
   int slot;
@@ -66,6 +76,11 @@ struct Copy {
   bool is_at_owner = false;   // the key existed before the commands
   int64_t previews_left = 0;  // until a copy of a value that stays would have been cheaper
   uint64_t digest = 0;        // of the items that have created it; 0 if its order may differ from theirs
+  bool is_of_loop = false;    // it was fetched ahead for a loop
+  bool is_used = false;       // its owner must reset its idle time
+  uint64_t changes = 0;       // by the commands
+  size_t bytes = 0;           // about the size of the value at its owner
+  size_t position = 0;        // among the keys that exist at their owners
 };
 
 // A request to a shard while the commands run on the copies.
@@ -74,6 +89,7 @@ struct Question {
   std::string items = {};  // exactly one has a reply
   std::string reply = {};
   bool is_guess = false;
+  bool is_query = false;  // `items` is a whole request, and there is no other question
 };
 
 class Plan {
@@ -88,10 +104,12 @@ class Plan {
   void ClearReplies();
   // A key that no command needs must not make another attempt fail.
   void StopGuessing();
+  // The next attempt fetches them again in batches. Returns their number.
+  size_t ForgetKeysOfLoops();
   static void WriteReply(const Command& command, protocol::OutputBuffer& out, protocol::ReplyWriter& writer);
 
   std::vector<Command> commands;
-  std::map<Key, Copy> copies;
+  std::unordered_map<Key, Copy, KeyHash> copies;
   std::shared_ptr<Draws> draws;              // with a script
   uint64_t small_bytes;                      // larger values stay
   std::vector<cluster::Slot> slots;          // ascending; with those that earlier attempts have found
@@ -99,6 +117,8 @@ class Plan {
   size_t other_key_bytes = 0;                // for the copies of keys that no command names
   size_t bytes = 0;                          // about the memory of the commands
   bool writes = false, uses_copies = false, has_script = false, may_need_other_keys = false, uses_all_slots = false;
+  bool looks_ahead = true;  // in loops
+  bool is_full = false;     // maxmemory has refused the effects of an earlier attempt
 
  private:
   void Divide(const Rule& rule, Command& command);

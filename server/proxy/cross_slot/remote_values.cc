@@ -46,9 +46,15 @@ void Copies::LoadCopy(std::string_view items) {
 
 void Copies::Receive(const Key& key, Copy& copy, std::string_view reply, Copy::State state) {
   if (plan_->may_need_other_keys) first_keys_.try_emplace(cluster::SlotOf(key.name), &key);
+  const auto note_existing = [&](size_t bytes) {
+    copy.bytes = bytes;
+    copy.position = loops_.existing.size();
+    loops_.existing.push_back(&*plan_->copies.find(key));
+  };
   if (flushed_.contains(key.db)) {
     copy.state = Copy::State::kWhole;
     DeleteFromOverlay(key);
+    NoteChange(key);
   } else if (reply.starts_with(':')) {
     const int64_t bytes = protocol::RawInteger(reply);
     const bool may_travel = plan_->small_bytes != 0 && bytes <= services_.config.proxy_max_transfer / 4;
@@ -56,59 +62,89 @@ void Copies::Receive(const Key& key, Copy& copy, std::string_view reply, Copy::S
     if (IsOfThisNode(key)) copy.previews_left = 0;
     copy.state = Copy::State::kStaysAtOwner;
     copy.is_at_owner = true;
+    note_existing(static_cast<size_t>(bytes));
+  } else if (copy.is_guess && transactions::IsCopyOfMissingKey(protocol::RawText(reply))) {
+    copy.state = state;
   } else {
     LoadCopy(protocol::RawText(reply));
     copy.state = state;
     const store::EntryRef entry = keyspace_.db(key.db).Peek(key.name);
     copy.is_at_owner = static_cast<bool>(entry);
+    if (entry) note_existing(reply.size());
     if (!plan_->has_script || !copy.excerpt.whole || !entry || entry.object() == nullptr) return;
     if (IsOfThisNode(key)) return FetchWholeValue(key);  // a clone keeps the order
     copy.digest = store::HashKey(protocol::RawText(reply), keyspace_.hash_seed());
   }
 }
 
-void Copies::Fetch(const std::set<Key>& keys, Use use) {
-  constexpr size_t kBytesPerCopy = 256;
+bool Copies::HasCapacityFor(size_t bytes) const {
+  return std::cmp_less_equal(loaded_bytes_ + bytes, services_.config.proxy_max_transfer / 2);
+}
+
+bool Copies::PrepareFetch(const Key& key, Copy& copy, Use use, bool is_only_key) {
+  using enum Copy::State;
+  if (copy.state == kStaysAtOwner) {
+    // Any value will do for a deletion. The owner has found this one at the time of the transaction.
+    if (use == Use::kDeletion && copy.is_of_loop && copy.changes == 0 && Repeat(key.db, Words{"SET", key.name, ""})) {
+      copy.state = kWhole;
+      return false;
+    }
+    // It has stayed only because it is one of many. The keys of one command share a round trip.
+    const bool is_small = copy.bytes <= plan_->small_bytes && copy.changes == 0 && !IsOfThisNode(key);
+    if (is_only_key || !is_small) {
+      if (use == Use::kWholeValue) FetchWholeValue(key);
+      return false;
+    }
+    copy.excerpt = {};
+  }
+  // An excerpt is as good as the value if it is about to be deleted.
+  if (use == Use::kDeletion && copy.state == kExcerpt) copy.state = kWhole;
+  if (copy.state == kWhole) return false;
+  if (use == Use::kDeletion || flushed_.contains(key.db)) return true;
+  copy.excerpt = {.whole = true};
   // An overlay knows nothing of a flush.
-  const bool may_stay = use == Use::kAny && flushed_.empty();
-  std::vector<Question> questions;
-  std::vector<std::pair<const Key, Copy>*> fetched;
+  if (use == Use::kAny && flushed_.empty())
+    copy.excerpt.small_bytes = is_only_key && !HasCapacityFor(0) ? 0 : plan_->small_bytes;
+  return true;
+}
+
+void Copies::AddFetch(Fetches& fetches, KeyAndCopy& entry) {
+  auto& [key, copy] = entry;
+  Question& question = fetches.questions.emplace_back(QuestionAbout(key));
+  question.is_guess = copy.is_guess;
+  copy.excerpt.AppendTo(question.items, key.db, key.name);
+  copy.is_tracked = client_tracks_ && command_->is_script();
+  if (copy.is_tracked) AppendItem(question.items, Item::kTrack, key.db, {key.name});
+  fetches.copies.push_back(&entry);
+}
+
+bool Copies::AddGuess(Fetches& fetches, Key key, uint64_t small_bytes) {
+  const auto [place, is_new] = plan_->copies.try_emplace(std::move(key));
+  if (!is_new) return false;
+  place->second = {.excerpt = {.whole = true, .small_bytes = small_bytes}, .is_guess = true};
+  AddFetch(fetches, *place);
+  return true;
+}
+
+void Copies::Fetch(const std::set<Key>& keys, Use use) {
+  for (const Key& key : keys) RequireDatabases(transactions::OnlyDatabase(key.db));
+  if (MustStop()) return;
+  Fetches fetches;
   for (const Key& key : keys) {
-    RequireDatabases(transactions::OnlyDatabase(key.db));
-    if (MustStop()) return;
     const auto [place, is_new] = plan_->copies.try_emplace(key);
     Copy& copy = place->second;
     if (is_new) plan_->other_key_bytes += kBytesPerCopy + key.name.size();
     if (is_new || copy.is_guess) OnFirstUse(key, copy);
-    if (copy.state == Copy::State::kStaysAtOwner && use == Use::kWholeValue) FetchWholeValue(key);
-    if (copy.state == Copy::State::kStaysAtOwner || copy.state == Copy::State::kWhole) continue;
-    // An excerpt is as good as the value if it is about to be deleted.
-    if (use == Use::kDeletion && copy.state == Copy::State::kExcerpt) {
-      copy.state = Copy::State::kWhole;
-      continue;
-    }
-    if (use != Use::kDeletion && !flushed_.contains(key.db))
-      copy.excerpt = {.whole = true, .small_bytes = may_stay ? plan_->small_bytes : UINT64_MAX};
-    copy.excerpt.AppendTo(questions.emplace_back(QuestionAbout(key)).items, key.db, key.name);
-    copy.is_tracked = client_tracks_ && command_->is_script();
-    if (copy.is_tracked) AppendItem(questions.back().items, Item::kTrack, key.db, {key.name});
-    fetched.push_back(&*place);
+    if (PrepareFetch(key, copy, use, keys.size() == 1)) AddFetch(fetches, *place);
   }
-  if (fetched.empty()) return;
-  const Key& latest = fetched.back()->first;
-  for (std::string& name : GuessNextKeys(latest)) {
-    const Copy guess = {.excerpt = {.whole = true, .small_bytes = plan_->small_bytes}, .is_guess = true};
-    const auto [place, is_new] = plan_->copies.try_emplace({latest.db, std::move(name)}, guess);
-    if (!is_new) continue;
-    Question& question = questions.emplace_back(QuestionAbout(place->first));
-    question.is_guess = true;
-    guess.excerpt.AppendTo(question.items, latest.db, place->first.name);
-    fetched.push_back(&*place);
-  }
+  if (fetches.copies.empty()) return;
+  const Key& latest = fetches.copies.back()->first;
+  if (use != Use::kWholeValue) AddKeysOfLoop(fetches, use);
+  for (std::string& name : GuessNextKeys(latest)) AddGuess(fetches, {latest.db, std::move(name)}, plan_->small_bytes);
   if (std::cmp_greater(plan_->other_key_bytes, services_.config.proxy_max_transfer)) Fail(transactions::kTooLarge);
-  const std::vector<Question> answered = Await(std::move(questions));
+  const std::vector<Question> answered = Await(std::move(fetches.questions));
   for (size_t i = 0; i < answered.size(); ++i)
-    Receive(fetched[i]->first, fetched[i]->second, answered[i].reply, Copy::State::kWhole);
+    Receive(fetches.copies[i]->first, fetches.copies[i]->second, answered[i].reply, Copy::State::kWhole);
 }
 
 void Copies::OnFirstUse(const Key& key, Copy& copy) {
@@ -127,6 +163,7 @@ void Copies::OnOtherKey(int db, std::string_view name) {
   if (is_repeating() || MustStop()) return;
   const Key key = {db, std::string(name)};
   const auto copy = plan_->copies.find(key);
+  if (copy != plan_->copies.end()) copy->second.is_used = true;
   if (copy != plan_->copies.end() && copy->second.state == Copy::State::kWhole) return;
   if (keys_of_patterns_) {
     keys_of_patterns_->insert(key);
@@ -165,8 +202,11 @@ bool Copies::NeedsOwnersOrder(const CommandRow& row) const {
 }
 
 bool Copies::NeedsPreview(CommandContext& ctx, const Key& key) {
-  if (!plan_->has_script || MustStop() || !NeedsOwnersOrder(ctx.row)) return false;
+  if (!plan_->has_script) return false;
   Copy& copy = plan_->copies.at(key);
+  if (ctx.row.inspects_key() && copy.is_at_owner && copy.changes == 0 && !copy.has_failed_preview) return true;
+  if (HasEarlyPreview(ctx, key)) return true;
+  if (!NeedsOwnersOrder(ctx.row)) return false;
   if (Stays(key)) return !IsOfThisNode(key);
   return !copy.has_failed_preview && !HasOwnersOrder(ctx, key, copy);
 }
@@ -223,32 +263,46 @@ void Copies::FetchWholeValue(const Key& key) {
   LoadCopy(Preview(key, fetch));
 }
 
-void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
+bool Copies::ShouldTravel(const Key& key) {
+  Copy& copy = plan_->copies.at(key);
+  return copy.previews_left-- <= 0 && (IsOfThisNode(key) || HasCapacityFor(copy.bytes));
+}
+
+std::string Copies::PreviewCommand(const CommandContext& ctx, const Key& key) {
+  const Copy& copy = plan_->copies.at(key);
+  const bool is_scan = OrderUseOf(ctx.row) == OrderUse::kCursor && ListsElements(ctx.row);
+  if (is_scan && shards_->Of(cluster::SlotOf(key.name)).node->has_version_6())
+    return TakeScanStep(ctx, copy.changes, [&](std::string_view item) { return Preview(key, item); });
   std::string items;
+  if (ctx.row.inspects_key() && copy.is_used && !detached_->session.no_touch)
+    AppendItem(items, Item::kEffect, key.db, {"TOUCH", key.name});
   AppendItem(items, Item::kSettings, 0, {"0", ctx.reply.version() == 3 ? "3" : "2"});
   if (plan_->draws != nullptr) AppendItem(items, Item::kSeed, 0, {std::to_string(plan_->draws->command_seed())});
   AppendItem(items, Item::kRun, ctx.session.db, ctx.argv);
-  const std::string result = Preview(key, items);
+  return Preview(key, items);
+}
+
+void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
+  std::string result = TakeEarlyPreview(ctx, key);
+  const bool is_from_overlay = result.empty();
+  if (is_from_overlay) result = PreviewCommand(ctx, key);
   const size_t length = protocol::ReplyScanner().Scan(result);
   if (length == protocol::ReplyScanner::kIncomplete || length == protocol::ReplyScanner::kInvalid) {
     Fail("ERR This node cannot read a reply of another shard");
     return ctx.reply.Null();
   }
-  protocol::OutputBuffer bytes;
-  protocol::ReplyWriter writer(&bytes, ctx.reply.version());
-  bytes.Append(std::string_view(result).substr(0, length));
-  ctx.reply.Splice(writer);
+  ReplyWithBytes(ctx, std::string_view(result).substr(0, length));
   if (length == result.size()) return;
   const std::string_view effects = std::string_view(result).substr(length);
+  NoteChange(key);
   if (!Stays(key)) {
-    plan_->copies.at(key).digest = 0;
     replaceable_.erase(key);
     if (!Load(effects)) Fail("ERR This node cannot read a reply of another shard");
   }
   EffectsFor(key.name) = effects;
   CountEffects(command_->effects.size() - 1);
   const int slot = cluster::SlotOf(key.name);
-  if (shards_->Of(slot).node->has_version_2()) changes_.erase(slot);  // they come from its overlay
+  if (is_from_overlay && shards_->Of(slot).node->has_version_2()) changes_.erase(slot);
 }
 
 void Copies::LoadExcerpt(const CommandContext& ctx, const Key& key) {

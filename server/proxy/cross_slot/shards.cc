@@ -153,6 +153,14 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
   }
 }
 
+void Shards::SetUsedKeys(const Plan& plan) {
+  for (const auto& [key, copy] : plan.copies) {
+    if (!copy.is_used || !copy.is_at_owner || copy.changes != 0) continue;
+    Shard& shard = Of(cluster::SlotOf(key.name));
+    if (shard.node->has_version_6()) AppendItem(shard.used_keys, Item::kKey, key.db, {key.name});
+  }
+}
+
 std::vector<size_t> Shards::SetEffects(Plan& plan) {
   ClearWork();
   for (Command& command : plan.commands) {

@@ -34,6 +34,7 @@ struct Shard {
 
   // ---- while the commands run on the copies
   std::vector<cluster::Slot> new_slots = {};  // among `slots`, but not locked yet; ascending
+  std::string used_keys = {};                 // items, for kTouch with its next step
   int64_t renewed_ms = 0;                     // the monotonic time of its last reply; 0: it has no lock yet
 };
 
@@ -59,6 +60,8 @@ class Shards {
   void SetFirstWork(Plan& plan, int databases);
   // It adds the slots and shards that are new. Returns why it cannot.
   Error SetQuestions(const OutboundLinks& links, std::span<Question> questions, const std::map<int, Node>& asked);
+  // The fetches of a script do not reset idle times, because it may not use their keys.
+  void SetUsedKeys(const Plan& plan);
   // Returns the shards that have any.
   std::vector<size_t> SetEffects(Plan& plan);
 

@@ -28,6 +28,7 @@ Steps::Steps(Proxy& proxy, const Session& session, const Plan& plan, Shards& sha
       shards_(shards),
       databases_(plan.locked_databases),
       writes_(plan.writes),
+      has_script_(plan.has_script),
       kind_(KindOf(plan)),
       coordinator_(kind_, shards.all().size()),
       id_(proxy.NextTransactionId()),
@@ -40,6 +41,7 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
   Shard& shard = shards_.all()[step.shard];
   const std::string_view verb = transactions::kVerbNames[static_cast<size_t>(step.verb)];
   part.writes = step.verb == Verb::kDecide || step.verb == Verb::kCommit || step.verb == Verb::kResolve;
+  if (!shard.used_keys.empty()) AppendDirective(part.request, Directive::kTouch, {std::exchange(shard.used_keys, {})});
   if (step.locks && !std::exchange(shard.is_locked, true))
     AppendLock(part.request, Directive::kLock, shard, shard.slots);
   if (step.verb == Verb::kRelease) {
@@ -77,6 +79,7 @@ void Steps::AppendLock(std::string& out, Directive directive, const Shard& shard
 
 std::string Steps::HeadOfWork(const Shard& shard, Verb verb, bool has_effects) const {
   std::string items = has_effects ? "" : shard.conditions;
+  if (has_script_ && !has_effects) AppendItem(items, transactions::Item::kNoTouch, 0, {""});
   if (has_effects && may_exceed_memory_) AppendItem(items, transactions::Item::kMayExceedMemory, 0, {""});
   if (HasCommonTime() && verb == Verb::kDecide)
     AppendItem(items, transactions::Item::kSettings, 0,

@@ -55,7 +55,7 @@ class Steps {
   const Session& session_;
   Shards& shards_;
   const transactions::Databases databases_;
-  const bool writes_;
+  const bool writes_, has_script_;
   const Coordinator::Kind kind_;
   Coordinator coordinator_;
   const std::string id_;

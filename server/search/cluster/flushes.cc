@@ -91,6 +91,18 @@ bool Flushes::Begin(CommandContext& ctx) {
   shared_.PropagateInherited(ctx);
   flushed_until_ms_ = ctx.now.mono_ms() + kSeriesMs;
   flushed_versions_ = SumOfVersions(removals);
+  return StartRound(ctx, std::move(removals));
+}
+
+bool Flushes::End(CommandContext& ctx) {
+  if (!shards_.in_cluster()) return false;
+  std::vector<shards::Change> removals = RemovalsOfAll();
+  return !removals.empty() && SumOfVersions(removals) == flushed_versions_ && IsFlushed() &&
+         StartRound(ctx, std::move(removals));
+}
+
+bool Flushes::StartRound(CommandContext& ctx, std::vector<shards::Change> removals) {
+  const shards::Shards::Primaries others = shards_.OtherPrimaries();
   // A node without slots is emptied before it leaves the cluster, and that must not drop the cluster's indexes.
   if (others.shard_is_missing || shards_.core().me().slot_count == 0 || !MayBlock(ctx)) return false;
 

@@ -3,6 +3,8 @@
 // primaries are flushed too. If all are, it drops the definitions everywhere.
 //
 //   FT._VERSIONS node-id FLUSHED  ->  1 or 0
+//   FT._VERSIONS - END-FLUSH      ->  OK after that check; for a flush in a transaction across shards, which cannot
+//   wait
 //
 // A client that flushes all primaries, in turn or at once, therefore finds no definitions after the last reply: the
 // node that flushes last sees all the others flushed. Loop thread.
@@ -24,7 +26,7 @@ namespace tessera::search {
 
 class Catalog;
 
-inline constexpr std::string_view kIsFlushedQuestion = "FLUSHED";
+inline constexpr std::string_view kIsFlushedQuestion = "FLUSHED", kEndFlushRequest = "END-FLUSH";
 
 class Flushes {
  public:
@@ -33,12 +35,15 @@ class Flushes {
 
   // Called before a command flushes database 0. Returns true if it has blocked the client and will reply.
   bool Begin(CommandContext& ctx);
+  // The same result, after all shards have applied a flush.
+  bool End(CommandContext& ctx);
   // Whether database 0 is empty, or has been flushed just now. Other clients may write during a series of flushes.
   bool IsFlushed() const;
 
  private:
   class Round;
 
+  bool StartRound(CommandContext& ctx, std::vector<shards::Change> removals);
   std::vector<shards::Change> RemovalsOfAll() const;
 
   store::Keyspace& keyspace_;

@@ -143,6 +143,10 @@ void FtApply(CommandContext& ctx) {
 
 void FtVersions(CommandContext& ctx) {
   if (ctx.argv[2] == kIsFlushedQuestion) return ctx.reply.Integer(StateOf(ctx.services).flushes.IsFlushed() ? 1 : 0);
+  if (ctx.argv[2] == kEndFlushRequest) {
+    if (!StateOf(ctx.services).flushes.End(ctx)) ctx.reply.Ok();
+    return;
+  }
   if (ctx.argv[2].starts_with(kIsIdleQuestion))
     return ctx.reply.Integer(StateOf(ctx.services).temporaries.IsIdle(ctx.argv[2].substr(kIsIdleQuestion.size())) ? 1
                                                                                                                   : 0);

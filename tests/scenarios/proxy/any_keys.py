@@ -271,11 +271,12 @@ def test_a_temporary_key_travels_only_once(options):
 def test_the_keys_of_a_job_are_fetched_together(options):
     cluster = ProxiedShards(options.server)
     client, prefix = connect(cluster.target), f"{{{A}}}job:"
-    script = "for i = 2, #ARGV do redis.call('INCR', ARGV[i]) end return redis.call('INCR', ARGV[1])"
+    script = """for part in ('abcdefghij'):gmatch('.') do redis.call('INCR', ARGV[1] .. ':' .. part) end
+    for i = 2, #ARGV do redis.call('INCR', ARGV[i]) end return redis.call('INCR', ARGV[1])"""
 
     def requests_for(job, *others):
         before = int(cluster.target.info()["proxy_forwarded_requests"])
-        equal(client("EVAL", script, 1, B, f"{prefix}{job}", *(f"{prefix}{job}:{part}" for part in "abcdefghij"), *others), 1)
+        equal(client("EVAL", script, 1, B, f"{prefix}{job}", *others), 1)
         return int(cluster.target.info()["proxy_forwarded_requests"]) - before
 
     first = requests_for(9, C)

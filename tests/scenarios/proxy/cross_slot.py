@@ -132,7 +132,7 @@ def test_a_refusal_of_one_shard_changes_nothing(options):
     ):
         server.call(*refusal.split())
         contains(execute(client, *(("SET", key, "new") for key in KEYS)), b"EXECABORT Transaction discarded because of: " + code)
-        contains(client("RENAME", C, A), code)
+        contains(client("COPY", C, A, "REPLACE") if code == b"OOM" else client("RENAME", C, A), code)  # maxmemory allows RENAME
         server.call(*cure.split())
         equal(client("MGET", *KEYS), [b"old"] * 3)
     equal(client("RENAME", C, A), b"OK", "the user needs no permission for the effects")
