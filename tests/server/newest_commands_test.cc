@@ -119,8 +119,7 @@ TEST_F(NewestCommands, LMoveMReadsCompressedLists) {
 
 TEST_F(NewestCommands, LMoveMIsAPopAndAPushForReplicasAndListeners) {
   Do({"RPUSH a 1 2 3", "PEXPIREAT a 1800000000000"});
-  EXPECT_EQ(Propagated("LMOVEM a a LEFT LEFT COUNT 3 OBO"),
-            (Lines{"MULTI", "LPOP a 3", "LPUSH a 1 2 3", "PEXPIREAT a 1800000000000", "EXEC"}));
+  EXPECT_EQ(Propagated("LMOVEM a a LEFT LEFT COUNT 3 OBO"), (Lines{"MULTI", "LPUSH a 1 2 3", "RPOP a 3", "EXEC"}));
   EXPECT_EQ(Propagated("BLMOVEM a b RIGHT RIGHT 0 COUNT 2 BULK"), (Lines{"MULTI", "RPOP a 2", "RPUSH b 2 1", "EXEC"}));
   EXPECT_EQ(Events("LMOVEM a b LEFT RIGHT"), (Lines{"rpush b", "lpop a", "del a"}));
 }

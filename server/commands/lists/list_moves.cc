@@ -174,15 +174,14 @@ bool PushMoved(CommandContext& ctx, const ManyMove& move, const std::vector<std:
 // Only Redis 8.10 knows LMOVEM, so replicas get a pop and a push.
 void PropagateManyMove(CommandContext& ctx, const ManyMove& move, const std::vector<std::string>& values) {
   const std::string_view source = ctx.argv[1], target = ctx.argv[2];
-  ctx.Propagate({move.from == Side::kHead ? "LPOP" : "RPOP", source, NumberText(static_cast<int64_t>(values.size()))});
+  const NumberText count(static_cast<int64_t>(values.size()));
+  // Popping all elements first would delete the key with its expiry, and the push would create a new one.
+  const bool pops_last = source == target && ctx.db().Peek(target).object()->size() == values.size();
+  if (!pops_last) ctx.Propagate({move.from == Side::kHead ? "LPOP" : "RPOP", source, count});
   std::vector<std::string_view> push = {move.to == Side::kHead ? "LPUSH" : "RPUSH", target};
   push.insert(push.end(), values.begin(), values.end());
   ctx.PropagateIn(ctx.session.db, push);
-  if (source != target) return;
-  // Popping all elements deletes the key there, and its expiry with it.
-  const EntryRef entry = ctx.db().Peek(target);
-  if (entry.has_expiry() && entry.object()->size() == values.size())
-    ctx.Propagate({"PEXPIREAT", target, NumberText(entry.expiry_ms())});
+  if (pops_last) ctx.Propagate({move.to == Side::kHead ? "RPOP" : "LPOP", source, count});
 }
 
 // False if the source has too few elements. Otherwise it has replied.
