@@ -29,7 +29,7 @@ EvictionPool::Victim EvictionPool::Take(bool awaits_locked_keys) {
       pool_.pop_back();
       takes_left_ -= std::min<size_t>(takes_left_, 1);
       if (best.db >= keyspace_.database_count()) continue;
-      if (keyspace_.IsLocked(best.slot)) {
+      if (keyspace_.IsLocked(best.db, best.slot)) {
         if (awaits_locked_keys && !is_random()) return {Found::kNotYet};
         continue;
       }

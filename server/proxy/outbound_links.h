@@ -28,6 +28,7 @@ struct OutboundLink : std::enable_shared_from_this<OutboundLink> {
   bool has_version_3() const { return version >= 3; }
   bool has_version_4() const { return version >= 4; }
   bool has_version_5() const { return version >= 5; }
+  bool has_version_6() const { return version >= 6; }
   bool is_too_old() const { return failure == kTooOld; }  // while it is down
   // Whether a probe has had no answer for so long. The link must be up.
   bool IsSilentFor(int64_t ms) const {
@@ -84,7 +85,7 @@ class OutboundLinks {
   int AnySlot(uint64_t choice) const;
 
   bool HasUnreachableShard() const;
-  bool AllHaveVersion2() const;
+  bool AllHaveVersion(int version) const;
   // Whether a request need not wait, because the link or the cluster has been down for proxy-timeout already.
   bool IsGivenUp(const OutboundLink* link) const;
   // Keys that a migration has split come together when it ends. A request waits for that while keys keep moving. The

@@ -57,6 +57,7 @@ enum class Directive : char {
   // Since version 5, for a session that ends while its client is idle (idle_streams.cc).
   kReportOffset = 'O',  // push the offset that WAIT would wait for
   kWroteUpTo = 'W',     // offset: as the client's former session has reported it
+  kTouch = 'U',         // items: version 6: a script has read these keys
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
@@ -67,11 +68,12 @@ enum class Directive : char {
   kSettled = 'e',     // slot: reply TRYAGAIN while the slot migrates key by key
   kUnsettled = 'x',   // ignore kSettled
   kSlots = 'd',       // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
-  kLock = 'k',        // id r|w slots [route]: it waits until this transaction has locked them; version 3 has the route
+  kLock = 'k',        // id r|w slots [route [databases]]: it waits for this lock; versions 3 and 6 have the last two
   kTryLock = 't',     // version 2: the same, but it is refused instead of waiting
   kExtendLock = 'T',  // version 2: as kTryLock, for further slots of a lock that is held
   kDelegate = 'G',    // version 2: this node may run the script across shards (delegate.h)
   kDraws = 'z',       // text: version 4: those of its earlier runs
+  kQuery = 'Q',       // resp: version 6: a query of a transaction that has locked all keys; it has this RESP version
   // These are questions (AppendQuestion). The next request is not executed, but gets the answer.
   kIsFull = 'F',      // whether it refuses commands because of maxmemory
   kHasLibrary = 'L',  // code: whether that library is shared, and in effect

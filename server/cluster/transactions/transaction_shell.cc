@@ -61,20 +61,21 @@ void TransactionShell::MarkUsed() {
   if (std::exchange(is_used_, true)) return;
   loop_.Every(kTransactionCronMs, [this] { Cron(); });
   services_.blocked_keys.AskForClaims([this](int db, std::string_view key) { return claims_.AreAllTaken(db, key); });
-  services_.keyspace.AskForLockedSlots([this](uint16_t slot) { return MustKeepKeysOf(slot); });
+  services_.keyspace.AskForLockedSlots([this](int db, uint16_t slot) { return MustKeepKeysOf(db, slot); });
 }
 
-bool TransactionShell::MustKeepKeysOf(cluster::Slot slot) const {
-  return !is_running_ && participant_.locks().IsHeld(Mode::kWrite, slot) &&
-         !std::ranges::binary_search(unused_slots_, slot);
+bool TransactionShell::MustKeepKeysOf(int db, cluster::Slot slot) const {
+  if (is_running_ || !participant_.locks().IsHeld(Mode::kWrite, slot, OnlyDatabase(db))) return false;
+  return unused_lock_ == nullptr || (unused_lock_->databases & OnlyDatabase(db)) == 0 ||
+         !std::ranges::binary_search(unused_lock_->slots, slot);
 }
 
-void TransactionShell::FreeMemoryIn(std::span<const cluster::Slot> slots) {
+void TransactionShell::FreeMemoryIn(const cluster::transactions::Locks::Request& lock) {
   if (services_.unit.under_way()) return;  // a slow script runs
-  unused_slots_ = slots;
-  services_.keyspace.ExpireSkipped(slots);
+  unused_lock_ = &lock;
+  services_.keyspace.ExpireSkipped(lock.slots);
   services_.eviction.CatchUp();
-  unused_slots_ = {};
+  unused_lock_ = nullptr;
 }
 
 Participant& TransactionShell::participant() {
@@ -159,11 +160,12 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
   std::swap(session.out, other_output_);
   protocol::ReplyWriter writer(&session.out, session.reply.version());
   auto transfer_left = static_cast<size_t>(services_.config.proxy_max_transfer);
-  bool yields = false, has_changed = false;
+  bool yields = false, no_touch = session.no_touch, has_changed = false;
   is_running_ = true;
   const bool complete = ForEachItem(work, keyspace.database_count(), [&](Item item, int db, Argv argv) {
     session.db = db;
     yields |= item == Item::kYields;
+    no_touch |= item == Item::kNoTouch;
     if (item == Item::kSettings) {
       keyspace.SetNow(commit_time_ms_.value_or(protocol::ParseInt64(argv[0]).value_or(now_before)));
       writer.set_version(argv.back() == "3" ? 3 : 2);
@@ -172,7 +174,14 @@ std::optional<std::string> TransactionShell::Run(Session& session, std::string_v
       services_.pubsub.NotifyKeyspace(db, argv[0][0], argv[1], argv[2], argv.subspan(3));
     } else if (item == Item::kFetch && session.last_command != nullptr) {
       CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
-      return Fetch(ctx, yields, transfer_left);
+      const bool was_no_touch = std::exchange(session.no_touch, no_touch);
+      const bool fits = Fetch(ctx, yields, transfer_left);
+      session.no_touch = was_no_touch;
+      services_.scheduler.KeepAlive();
+      return fits;
+    } else if (item == Item::kScan && session.last_command != nullptr) {
+      CommandContext ctx{*session.last_command, argv, session, writer, keyspace, {keyspace.now_ms(), 0}, services_};
+      writer.Bulk(RunScanSteps(ctx));
     } else if (item == Item::kPreview && session.last_command != nullptr) {
       if (preview_ == nullptr) preview_ = std::make_unique<Preview>(services_);
       const std::string result = preview_->Run(session, argv[0], transfer_left);
@@ -267,10 +276,12 @@ void TransactionShell::OnGranted(const cluster::transactions::Locks::Request& re
   }
 }
 
-bool TransactionShell::Pause(const Session& session) {
+bool TransactionShell::Pause(const Session& session, Databases databases) {
   MarkUsed();
   const std::vector<cluster::Slot> slots = ListOf(~cluster::SlotSet());
-  const bool is_held = participant().Lock(fmt::format("pause:{}", session.id), {slots, Mode::kPause, session.id});
+  const bool is_held =
+      participant().Lock(fmt::format("pause:{}", session.id),
+                         {.slots = slots, .mode = Mode::kPause, .owner = session.id, .databases = databases});
   // A backup also needs the slots to stay where they are.
   if (!session.is_forwarded()) participant_.Lock(fmt::format("pin:{}", session.id), {slots, Mode::kPin});
   return is_held;

@@ -26,7 +26,9 @@ Steps::Steps(Proxy& proxy, const Session& session, const Plan& plan, Shards& sha
     : proxy_(proxy),
       session_(session),
       shards_(shards),
+      databases_(plan.locked_databases),
       writes_(plan.writes),
+      has_script_(plan.has_script),
       kind_(KindOf(plan)),
       coordinator_(kind_, shards.all().size()),
       id_(proxy.NextTransactionId()),
@@ -39,6 +41,7 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
   Shard& shard = shards_.all()[step.shard];
   const std::string_view verb = transactions::kVerbNames[static_cast<size_t>(step.verb)];
   part.writes = step.verb == Verb::kDecide || step.verb == Verb::kCommit || step.verb == Verb::kResolve;
+  if (!shard.used_keys.empty()) AppendDirective(part.request, Directive::kTouch, {std::exchange(shard.used_keys, {})});
   if (step.locks && !std::exchange(shard.is_locked, true))
     AppendLock(part.request, Directive::kLock, shard, shard.slots);
   if (step.verb == Verb::kRelease) {
@@ -48,7 +51,7 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
     part.node = nullptr;
     const std::string anchor = std::to_string(shard.anchor), time = std::to_string(shard.now_ms);
     Words words = {"CLUSTER", "TXN", verb, id_, anchor};
-    if (HasCommonTime() && step.verb == Verb::kCommit && proxy_.links().AllHaveVersion2()) words.push_back(time);
+    if (HasCommonTime() && step.verb == Verb::kCommit && proxy_.links().AllHaveVersion(2)) words.push_back(time);
     protocol::AppendCommand(words, &part.request);
   } else {
     const bool has_effects = kind_ == Coordinator::Kind::kComputed && step.verb != Verb::kRead;
@@ -66,12 +69,17 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
 void Steps::AppendLock(std::string& out, Directive directive, const Shard& shard,
                        std::span<const cluster::Slot> slots) const {
   const std::string list = EncodeSlots(slots), route = std::to_string(shards_.Route());
-  const std::string_view arguments[] = {id_, writes_ ? "w" : "r", list, route};
-  AppendDirective(out, directive, Argv(arguments).first(shard.node->has_version_3() ? 4 : 3));
+  const std::string databases = std::to_string(databases_);
+  const std::string_view arguments[] = {id_, writes_ ? "w" : "r", list, route, databases};
+  AppendDirective(out, directive,
+                  Argv(arguments).first(shard.node->has_version_6()   ? 5
+                                        : shard.node->has_version_3() ? 4
+                                                                      : 3));
 }
 
 std::string Steps::HeadOfWork(const Shard& shard, Verb verb, bool has_effects) const {
   std::string items = has_effects ? "" : shard.conditions;
+  if (has_script_ && !has_effects) AppendItem(items, transactions::Item::kNoTouch, 0, {""});
   if (has_effects && may_exceed_memory_) AppendItem(items, transactions::Item::kMayExceedMemory, 0, {""});
   if (HasCommonTime() && verb == Verb::kDecide)
     AppendItem(items, transactions::Item::kSettings, 0,

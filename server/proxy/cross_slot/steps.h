@@ -54,7 +54,8 @@ class Steps {
   Proxy& proxy_;
   const Session& session_;
   Shards& shards_;
-  const bool writes_;
+  const transactions::Databases databases_;
+  const bool writes_, has_script_;
   const Coordinator::Kind kind_;
   Coordinator coordinator_;
   const std::string id_;

@@ -90,7 +90,6 @@ def test_replies_and_statistics_are_those_of_one_thread(options, protocol):
         ("expired_keys", "DEBUG SET-ACTIVE-EXPIRE 0; SET old 1 PX 1; DEBUG SLEEP 0.01", "MGET text old"),
         ("expired_keys", "DEBUG SET-ACTIVE-EXPIRE 0; HPEXPIRE hash 1 FIELDS 1 f; DEBUG SLEEP 0.01", "HGETALL hash"),
         ("large_values", "SETRANGE large 99999 x", "GET large"),
-        ("cold_values", "CONFIG SET value-compression yes value-compression-stress yes; SETRANGE cold 999 x", "GET cold"),
         ("miss_events", "CONFIG SET notify-keyspace-events Em", "GET none"),
     ],
 )
@@ -117,6 +116,12 @@ def test_input_that_ends_anywhere(options):
         assert client.read_many(4) == [6, 3, 2, 2]
     client.send_raw(encode(["STRLEN", "text"]) + b"*x\r\n")
     assert (client.read(), client.read()[:18]) == (6, b"ERR Protocol error")
+
+
+def test_the_main_thread_expands_a_compressed_value(options):
+    _, client = start(options, value_compression="yes", value_compression_stress="yes")
+    assert [client("GET", "text") for _ in range(20)] == [b"abcdef"] * 20
+    assert client.info("stats")["io_threads_main_thread_reason"] == "cold_values"
 
 
 def test_observers_see_the_reads(options):
