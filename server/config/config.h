@@ -47,6 +47,7 @@ constexpr bool EvictsOnlyVolatile(MaxmemoryPolicy policy) {
 // Who may use a guarded feature.
 enum class Allowed : uint8_t { kNo, kYes, kLocal };
 enum class ClusterVoters : uint8_t { kAuto, kPrimaries, kAll };
+enum class MetricsLogin : uint8_t { kNo, kYes, kAuto };
 enum class NoFailover : uint8_t { kNo, kYes, kIfEmpty };
 enum class PipelineOrder : uint8_t { kKeys, kHandOffs, kAll };
 enum class EndpointType : uint8_t { kIp, kHostname, kUnknown };
@@ -157,6 +158,8 @@ struct Config {
   uint32_t socket_mark_id;
   int64_t metrics_port;                   // 0: no HTTP
   std::vector<std::string> metrics_bind;  // empty: as bind
+  bool metrics_tls;
+  MetricsLogin metrics_login;
   bool protected_mode;
   bool maintenance_notifications;
   std::string requirepass;  // empty: none

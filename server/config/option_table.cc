@@ -81,6 +81,8 @@ constexpr Choice kSupervisedChoices[] = {{"upstart", V(Supervised::kUpstart)},
                                          {"systemd", V(Supervised::kSystemd)},
                                          {"auto", V(Supervised::kAuto)},
                                          {"no", V(Supervised::kNo)}};
+constexpr Choice kMetricsLoginChoices[] = {
+    {"auto", V(MetricsLogin::kAuto)}, {"yes", V(MetricsLogin::kYes)}, {"no", V(MetricsLogin::kNo)}};
 constexpr Choice kOomScoreAdjChoices[] = {{"no", V(OomScoreAdj::kNo)},
                                           {"yes", V(OomScoreAdj::kRelative)},
                                           {"relative", V(OomScoreAdj::kRelative)},
@@ -157,6 +159,10 @@ constexpr Option kOptions[] = {
     Special("metrics-bind", "", kMetricsBindOption, kMultiWord)
         .With(kNodeLocal)
         .Described("Addresses for metrics-port. If not set, those of bind are used."),
+    Bool<&Config::metrics_tls>("metrics-tls", "no")
+        .Described("Serve HTTPS on metrics-port, with the certificates and the tls-auth-clients of tls-port."),
+    Enum<&Config::metrics_login>("metrics-login", "auto", kMetricsLoginChoices)
+        .Described("Accept logins on the status page. auto refuses them over plain HTTP if clients must use TLS."),
     Bool<&Config::protected_mode>("protected-mode", "yes")
         .Described("Accept only local clients while the default user has no password."),
     Bool<&Config::maintenance_notifications>("maintenance-notifications", "yes", kListedIfSet)
