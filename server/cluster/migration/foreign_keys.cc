@@ -127,8 +127,10 @@ bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
 
 void SlotImports::DropLeftovers() {
   const cluster::SlotSet mine = cluster::KeptSlots(services_.cluster->core());
+  // Without its nodes.conf, this node may have other hash prefixes than before. The slots then mean other keys.
+  const bool has_left_cluster = services_.cluster->core().nodes().size() == 1;
   for (const auto& job : std::exchange(replicated_, {})) {
-    if ((job->slots & ~mine).none()) {
+    if ((job->slots & ~mine).none() || has_left_cluster) {
       // The migration succeeded, and only the report of that was lost.
       job->state = State::kSucceeded;
       Hide(job->slots, false);

@@ -1,6 +1,7 @@
 """cluster-hash-prefixes: the slots of keys, joining and refused nodes, and the tools."""
 
 import itertools
+import os
 
 import pytest
 
@@ -173,3 +174,17 @@ def test_status_and_copy_propose_a_rule(options):
     for rules in (None, RULES):
         output = copy(options, cluster, EqualShards(options.server, 1, cluster_hash_prefixes=rules), "--dry-run")
         equal(proposal in output, rules is None, output)
+
+
+def test_an_unfinished_import_drops_no_key_under_other_rules(options):
+    cluster = ProxiedShards(options.server, appendonly="yes", appendfsync="always")
+    node, link = cluster.target, cluster.target.client()
+    keys = [f"{QUEUE}{i}" for i in range(30)]
+    connect(node).pipeline([("SET", key, 1) for key in keys])
+    count = node.call("DBSIZE")
+    source = cluster.source.call("CLUSTER", "MYID")
+    link.ok("CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", source, "NAME", "a" * 40, "SLOTSRANGE", QUEUE_SLOT, QUEUE_SLOT)
+    node.kill()
+    os.remove(node.path("nodes.conf"))
+    node.start(cluster_hash_prefixes=RULES)
+    assert node.call("DBSIZE") == count > 0
