@@ -225,7 +225,7 @@ void Keyspace::ExpireSkipped(std::span<const uint16_t> slots) {
     if (all.skipped_slots.empty() || !active_expiry_ || expiry_mode() != ExpiryMode::kDeleteExpired) continue;
     for (const uint16_t slot : slots) {
       const auto skipped = all.skipped_slots.find(slot);
-      if (skipped == all.skipped_slots.end()) continue;
+      if (skipped == all.skipped_slots.end() || IsLocked(database->index(), slot)) continue;
       uint64_t& position = skipped->second;
       while (position < kEndPosition && all.VolatileIn(slot) != 0) {
         if (cost >= kCostMax) return;
