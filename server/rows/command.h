@@ -214,7 +214,7 @@ struct CommandRow {
   // OBJECT and MEMORY USAGE show how a node holds a key.
   constexpr bool inspects_key() const { return has(kUntouched) && !keys.empty() && keys[0].index == 2; }
   constexpr bool queries_all_shards() const {
-    return is_forwarded_as(Forwarding::kAnyShard) || is_forwarded_as(Forwarding::kFirstShardOnce);
+    return is_forwarded_as(Forwarding::kAnyShard) || is_forwarded_as(Forwarding::kFirstShard);
   }
 };
 

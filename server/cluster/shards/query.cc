@@ -62,7 +62,7 @@ class Query final : public Call {
   }
 
   void PauseAndAskOwners() {
-    pause_.emplace(shards_, kSettleMs, [this] { AskOwners(); });
+    pause_.emplace(shards_, task_.db, kSettleMs, [this] { AskOwners(); });
   }
 
   void AskOwners() {

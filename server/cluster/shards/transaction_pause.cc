@@ -9,10 +9,11 @@
 
 namespace tessera::shards {
 
-TransactionPause::TransactionPause(Shards& shards, int64_t limit_ms, std::function<void()> done)
+TransactionPause::TransactionPause(Shards& shards, int db, int64_t limit_ms, std::function<void()> done)
     : shards_(shards),
       loop_(shards.loop()),
       id_(shards.NewId()),
+      db_(db),
       began_ms_(loop_.now().mono_ms()),
       deadline_ms_(began_ms_ + limit_ms),
       done_(std::move(done)),
@@ -38,7 +39,8 @@ bool TransactionPause::Covers(const cluster::NodeId& node) const {
 }
 
 Request TransactionPause::RequestTo(const cluster::NodeId& node, const char* verb) const {
-  return {node, {{"CLUSTER", "TXN", verb, id_}}};
+  // An older node takes the database for a part of the ID, and pauses all.
+  return {node, {{"CLUSTER", "TXN", verb, id_ + "@" + std::to_string(db_)}}};
 }
 
 void TransactionPause::Carry(Pause::Step step) {

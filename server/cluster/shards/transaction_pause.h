@@ -17,7 +17,7 @@ namespace tessera::shards {
 class TransactionPause {
  public:
   // `done` is called from the loop, when each primary has paused or has failed to within `limit_ms`.
-  TransactionPause(Shards& shards, int64_t limit_ms, std::function<void()> done);
+  TransactionPause(Shards& shards, int db, int64_t limit_ms, std::function<void()> done);
   TransactionPause(const TransactionPause&) = delete;
   ~TransactionPause() { Resume(); }
 
@@ -35,6 +35,7 @@ class TransactionPause {
   Shards& shards_;
   EventLoop& loop_;
   std::string id_;
+  const int db_;
   int64_t began_ms_, step_began_ms_ = 0;
   const int64_t deadline_ms_;
   std::function<void()> done_;

@@ -99,7 +99,7 @@ Error RefusalOfItem(CommandContext& ctx, Item item, int db, Argv argv, bool may_
   if (item == Item::kWatched && (session.transaction.watched.empty() || session.transaction.watch_broken ||
                                  services.watches.AnyExpired(session, ctx.now.unix_ms)))
     return std::string(kWatchBroken);
-  if (item == Item::kTrack && session.tracking != nullptr) {
+  if (item == Item::kTrack && session.tracking != nullptr && session.user->ReadsKey(db, argv[0])) {
     const std::string_view read[] = {"EXISTS", argv[0]};
     services.tracking.OnRead(session, *services.commands.FindInLog(read).row, read);
   }

@@ -33,6 +33,7 @@
 #include "server/config/wait_limit.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
+#include "server/rows/request_keys.h"
 #include "server/store/stream_object.h"
 
 namespace tessera::cluster_commands {
@@ -182,7 +183,11 @@ void PauseForQuery(CommandContext& ctx, TransactionShell& shell) {
   if (shell.participant().Knows(id)) return ctx.reply.Integer(shell.participant().HeldLock(id) != nullptr);
   // Otherwise the query would keep the earlier shards paused while it asks again.
   if (shell.turns().has_stuck_slots()) return ctx.reply.Error(shell.turns().StuckError());
-  ctx.reply.Integer(shell.participant().Lock(id, {transactions::ListOf(~cluster::SlotSet()), Mode::kPause}));
+  cluster::transactions::Locks::Request lock = {transactions::ListOf(~cluster::SlotSet()), Mode::kPause};
+  if (const size_t at = id.find('@'); at != Id::npos)
+    if (const int db = DatabaseIn(id.substr(at + 1), ctx.keyspace.database_count(), -1); db >= 0)
+      lock.databases = transactions::OnlyDatabase(db);
+  ctx.reply.Integer(shell.participant().Lock(id, std::move(lock)));
 }
 
 void ReplayRecord(CommandContext& ctx) {

@@ -144,13 +144,16 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
     std::vector<KeyAndCopy*> existing;              // at their owners
     std::map<std::string, EarlyPreviews> previews;  // by the command without its key
     size_t preview_bytes = 0;
-    std::map<std::string, ScanSteps> scans;  // by the command without its cursor
+    size_t single_previews = 0, next_to_travel = 0;  // the second is an index of `existing`
+    std::map<std::string, ScanSteps> scans;          // by the command without its cursor
     std::map<Key, Pops> pops;
   };
   void RunAndKeepNames(CommandContext& ctx);
   // A loop may also pop its names one by one.
   void ListNextPops(const CommandContext& ctx);
   void AddKeysOfLoop(Fetches& fetches, Use use);
+  // A loop whose arguments differ for each key cannot use early previews. Its small values then travel in batches.
+  void AddSmallValuesOfLoop(Fetches& fetches);
   // Null if the result could differ from that of an early preview.
   EarlyPreviews* EarlyPreviewsOf(const CommandContext& ctx, const Key& key);
   bool HasEarlyPreview(const CommandContext& ctx, const Key& key);

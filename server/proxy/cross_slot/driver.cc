@@ -243,8 +243,10 @@ class Driver final : public Operation {
     // A long loop would meet further locks.
     if (error == transactions::kLockedByOther && loop_keys >= kLongLoopKeys) {
       plan_->uses_all_slots = true;
-    } else if (loop_keys != 0 && error != kPlanHasChanged && MayBeDueToGuess(error)) {
-      plan_->looks_ahead = false;
+    } else if (loop_keys != 0 && error != kPlanHasChanged && error != transactions::kShardIsPaused &&
+               MayBeDueToGuess(error)) {
+      // Most refusals pass, and a loop without batches would hold its locks for long.
+      plan_->looks_ahead = error != transactions::kTooLarge && ++refused_loops_ < kRefusedLoopsMax;
     }
     if (std::exchange(has_guessed_, false)) {
       plan_->StopGuessing();
@@ -480,7 +482,8 @@ class Driver final : public Operation {
   int64_t began_us_ = 0;                           // without the time that it was blocked
   std::optional<int64_t> deadline_us_;             // once it has blocked; 0: never
   std::optional<QueuedCommand> in_clients_order_;  // after TryFirst
-  int conflicts_ = 0;
+  static constexpr int kRefusedLoopsMax = 3;
+  int conflicts_ = 0, refused_loops_ = 0;
   bool has_added_shards_ = false, has_guessed_ = false;
 
   // ---- of the attempt

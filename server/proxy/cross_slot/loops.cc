@@ -97,6 +97,22 @@ void Copies::AddKeysOfLoop(Fetches& fetches, Use use) {
   }
 }
 
+void Copies::AddSmallValuesOfLoop(Fetches& fetches) {
+  constexpr size_t kSinglePreviewsMax = 16;
+  if (loops_.single_previews < kSinglePreviewsMax || !plan_->looks_ahead || !flushed_.empty()) return;
+  loops_.single_previews = 0;
+  size_t bytes = 0;
+  while (loops_.next_to_travel < loops_.existing.size() && fetches.copies.size() < LoopKeys::kBatch) {
+    KeyAndCopy& entry = *loops_.existing[loops_.next_to_travel++];
+    auto& [key, copy] = entry;
+    if (!Stays(key) || !HasCapacityFor(bytes + copy.bytes) ||
+        !PrepareFetch(key, copy, Use::kAny, /*is_only_key=*/false))
+      continue;
+    bytes += copy.bytes;
+    AddFetch(fetches, entry);
+  }
+}
+
 // ---- previews
 
 Copies::EarlyPreviews* Copies::EarlyPreviewsOf(const CommandContext& ctx, const Key& key) {

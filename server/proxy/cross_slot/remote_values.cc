@@ -137,10 +137,14 @@ void Copies::Fetch(const std::set<Key>& keys, Use use) {
     if (is_new || copy.is_guess) OnFirstUse(key, copy);
     if (PrepareFetch(key, copy, use, keys.size() == 1)) AddFetch(fetches, *place);
   }
+  if (!fetches.copies.empty()) {
+    const Key& latest = fetches.copies.back()->first;
+    if (use != Use::kWholeValue) AddKeysOfLoop(fetches, use);
+    for (std::string& name : GuessNextKeys(latest)) AddGuess(fetches, {latest.db, std::move(name)}, plan_->small_bytes);
+  } else if (use == Use::kAny) {
+    AddSmallValuesOfLoop(fetches);
+  }
   if (fetches.copies.empty()) return;
-  const Key& latest = fetches.copies.back()->first;
-  if (use != Use::kWholeValue) AddKeysOfLoop(fetches, use);
-  for (std::string& name : GuessNextKeys(latest)) AddGuess(fetches, {latest.db, std::move(name)}, plan_->small_bytes);
   if (std::cmp_greater(plan_->other_key_bytes, services_.config.proxy_max_transfer)) Fail(transactions::kTooLarge);
   const std::vector<Question> answered = Await(std::move(fetches.questions));
   for (size_t i = 0; i < answered.size(); ++i)
@@ -273,6 +277,7 @@ std::string Copies::PreviewCommand(const CommandContext& ctx, const Key& key) {
   const bool is_scan = OrderUseOf(ctx.row) == OrderUse::kCursor && ListsElements(ctx.row);
   if (is_scan && shards_->Of(services_.keyspace.SlotOf(key.name)).node->has_version_6())
     return TakeScanStep(ctx, copy.changes, [&](std::string_view item) { return Preview(key, item); });
+  ++loops_.single_previews;
   std::string items;
   if (ctx.row.inspects_key() && copy.is_used && !detached_->session.no_touch)
     AppendItem(items, Item::kEffect, key.db, {"TOUCH", key.name});

@@ -335,8 +335,9 @@ void AggregateShard(CommandContext& ctx, const ShardCall& call) {
 
 std::span<const CommandRow> AggregateCommands() {
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft.aggregate", -3, kReadOnly, Aggregate, syntax::kAggregate,
-                    "Groups, transforms and sorts the matches of a query."),
+      With({.forwarding = Forwarding::kFirstShard},
+           SearchCommand("ft.aggregate", -3, kReadOnly, Aggregate, syntax::kAggregate,
+                         "Groups, transforms and sorts the matches of a query.")),
       With({.forwarding = Forwarding::kFirstShardOnce},
            SearchCommand("ft.cursor", -4, kReadOnly, FtCursor, syntax::kCursor,
                          "Reads or deletes a cursor of an aggregation.")),

@@ -393,8 +393,9 @@ void HybridShard(CommandContext& ctx, const ShardCall& call) {
 
 std::span<const CommandRow> HybridCommands() {
   static constexpr CommandRow kCommands[] = {
-      SearchCommand("ft.hybrid", -7, kReadOnly, Hybrid, syntax::kHybrid,
-                    "Combines the rankings of a text query and a vector query."),
+      With({.forwarding = Forwarding::kFirstShard},
+           SearchCommand("ft.hybrid", -7, kReadOnly, Hybrid, syntax::kHybrid,
+                         "Combines the rankings of a text query and a vector query.")),
   };
   return kCommands;
 }

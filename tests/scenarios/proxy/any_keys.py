@@ -303,6 +303,6 @@ def test_a_query_over_all_shards_does_not_stop_a_script_halfway(options):
     client.ok("FT.CREATE", "index", "SCHEMA", "title", "TEXT")
     client.ok("SET", A, 100)
     for query in ("FT.SEARCH index *", "FT.AGGREGATE index *", "TS.MGET FILTER a=b", "TS.QUERYINDEX a=b"):
-        reply = client("EVAL", "redis.call('DECRBY', KEYS[1], 10) return redis.call(unpack(ARGV))", 1, A, *query.split())
+        reply = client("EVAL", f"redis.call('DECRBY', KEYS[1], 10) return redis.call(unpack(ARGV)) -- {query}", 1, A, *query.split())
         contains(reply, b"has changed nothing")
         equal(client("GET", A), b"100", query)

@@ -60,6 +60,16 @@ def test_a_loop_takes_requests_by_the_batch(options):
     equal(client("DBSIZE"), 1)
 
 
+def test_a_loop_with_other_arguments_for_each_key(options):
+    cluster = ProxiedShards(options.server)
+    client, keys = connect(cluster.target), [f"feed:{i}" for i in range(300)]
+    client.pipeline([("ZADD", key, *range(200)) for key in keys])
+    step = "redis.call('ZADD', name, 1000, name) * redis.call('ZREMRANGEBYRANK', name, 0, 0)"
+    count, requests, _ = measure(cluster, client, "EVAL", EACH.format("KEYS", step), len(keys), *keys)
+    assert count == len(keys) and requests < 60
+    equal(client.pipeline([("ZRANK", key, key) for key in keys]), [99] * len(keys))
+
+
 @pytest.mark.long_form(1, hashes=4000, list_mb=70)
 def test_large_values_travel_only_if_a_command_needs_them(options):
     cluster = ProxiedShards(options.server)
