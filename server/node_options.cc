@@ -93,8 +93,8 @@ void Node::Shell::WireTlsOptions(config::Options& options) {
   options.SubscribeReversible(
       {"cluster-bus-port-protected-mode", "tls-cluster", "tls-cluster-mixed", "failover-group"},
       [](const Config& now, const Config&) { return std::string(config::RefuseUnprotectedBus(now)); });
-  // Each handshake reads these two.
-  options.Subscribe({"tls-port", "tls-auth-clients"},
+  // These do not change the loaded certificates.
+  options.Subscribe({"tls-port", "tls-auth-clients", "metrics-tls"},
                     [this, tls_result](const Config&, const Config&) { return tls_result(tls.Prepare()); });
   options.SubscribeReversible({"tls-replication",
                                "tls-cluster",
@@ -167,12 +167,13 @@ void Node::Shell::WireNetworkOptions(config::Options& options) {
                                              ? "Unable to listen on this port. Check server logs."
                                              : "Failed to bind to specified addresses.");
                     });
-  options.Subscribe({"metrics-port", "metrics-bind", "bind"}, [this](const Config& now, const Config& before) {
-    if (now.metrics_port == before.metrics_port && now.metrics_port == 0) return std::string();
-    const Error error = monitoring.Listen();
-    if (error) log::Warning("Monitoring: {}", error.text());
-    return std::string(error ? "Unable to listen for monitoring. Check server logs." : "");
-  });
+  options.Subscribe({"metrics-port", "metrics-bind", "metrics-tls", "bind"},
+                    [this](const Config& now, const Config& before) {
+                      if (now.metrics_port == before.metrics_port && now.metrics_port == 0) return std::string();
+                      const Error error = monitoring.Listen();
+                      if (error) log::Warning("Monitoring: {}", error.text());
+                      return std::string(error ? "Unable to listen for monitoring. Check server logs." : "");
+                    });
 }
 
 void Node::Shell::WireProcessOptions(config::Options& options) {

@@ -162,7 +162,7 @@ constexpr Option kOptions[] = {
     Bool<&Config::metrics_tls>("metrics-tls", "no")
         .Described("Serve HTTPS on metrics-port, with the certificates and the tls-auth-clients of tls-port."),
     Enum<&Config::metrics_login>("metrics-login", "auto", kMetricsLoginChoices)
-        .Described("Accept logins on the status page. auto refuses them over plain HTTP if clients must use TLS."),
+        .Described("Accept logins on the status page. auto refuses them over plain HTTP if clients need certificates."),
     Bool<&Config::protected_mode>("protected-mode", "yes")
         .Described("Accept only local clients while the default user has no password."),
     Bool<&Config::maintenance_notifications>("maintenance-notifications", "yes", kListedIfSet)

@@ -33,7 +33,8 @@ constexpr Need kOomScore = {"without oom-score-adj", [](Settings c) { return c.o
 constexpr Need kMaxmemory = {"without maxmemory",
                              [](Settings c) { return c.maxmemory != 0 || c.maxmemory_percent != 0; }};
 constexpr Need kTls = {"without tls-port, tls-replication or tls-cluster", [](Settings c) {
-                         return c.tls_port != 0 || c.tls_replication || c.tls_cluster || c.tls_cluster_mixed;
+                         return c.tls_port != 0 || c.tls_replication || c.tls_cluster || c.tls_cluster_mixed ||
+                                c.metrics_tls;
                        }};
 constexpr Need kTlsToPeers = {"without tls-replication or tls-cluster",
                               [](Settings c) { return c.tls_replication || c.tls_cluster; }};
@@ -95,6 +96,7 @@ constexpr Dependency kDependencies[] = {
     {"tls-cert-file", kTls, kSerious},
     {"tls-auth-clients-user", kClientCertificates, kSerious},
     {"metrics-bind", kMetricsPort, kMinor},
+    {"metrics-tls", kMetricsPort, kMinor},
     {"unixsocketperm", kUnixSocket, kMinor},
     {"unixsocketgroup", kUnixSocket, kMinor},
     {"maxclients-reserved", kPrioritySubnets, kSerious},

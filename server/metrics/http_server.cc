@@ -1,7 +1,10 @@
 #include "server/metrics/http_server.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <openssl/evp.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -15,6 +18,8 @@
 #include "server/net/event_loop.h"
 #include "server/net/tcp_acceptor.h"
 #include "server/net/tcp_link.h"
+#include "server/net/tls.h"
+#include "server/records/log.h"
 
 namespace tessera {
 namespace {
@@ -50,20 +55,23 @@ class Connection : public std::enable_shared_from_this<Connection> {
  public:
   Connection(Shared& shared, std::string peer) : shared_(shared), peer_(std::move(peer)) {}
 
-  void Start(int fd) {
-    TcpLink::Events events = {.received = [this](std::string_view bytes) { OnReceived(bytes); },
-                              .closed = [this](const std::string&) { Close(); },
-                              .drained = [this] { OnDrained(); }};
-    link_ = TcpLink::Adopt(shared_.loop, fd, std::make_shared<PlainStream>(fd), std::move(events));
-    AwaitRequest();
+  void Start(int fd, Tls* tls) {
+    if (tls == nullptr) return Serve(fd, std::make_shared<PlainStream>(fd));
+    handshake_fd_ = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (handshake_fd_ < 0) {
+      close(fd);
+      return Close();
+    }
+    tls->AnswerClient(shared_.loop, fd, std::bind_front(&Connection::OnHandshake, shared_from_this()));
   }
 
-  bool awaits_request() const { return parser_.has_value(); }
+  bool awaits_request() const { return link_ == nullptr || parser_.has_value(); }
 
   void Close() {
     if (std::exchange(closed_, true)) return;
     timer_.reset();
-    link_->Close();
+    if (handshake_fd_ >= 0) shutdown(handshake_fd_, SHUT_RDWR);
+    if (link_ != nullptr) link_->Close();
     shared_.connections.remove(shared_from_this());
   }
 
@@ -72,6 +80,26 @@ class Connection : public std::enable_shared_from_this<Connection> {
     unsigned version = 11;
     bool keep_alive = false, head = false;
   };
+
+  void OnHandshake(const TlsHandshake::Outcome& outcome) {
+    close(std::exchange(handshake_fd_, -1));
+    if (closed_) {
+      if (outcome.fd >= 0) close(outcome.fd);
+    } else if (outcome.stream != nullptr) {
+      Serve(outcome.fd, outcome.stream);
+    } else {
+      log::Warning("Error accepting a connection on metrics-port: {} (addr={})", outcome.error, peer_);
+      Close();
+    }
+  }
+
+  void Serve(int fd, std::shared_ptr<ByteStream> stream) {
+    TcpLink::Events events = {.received = [this](std::string_view bytes) { OnReceived(bytes); },
+                              .closed = [this](const std::string&) { Close(); },
+                              .drained = [this] { OnDrained(); }};
+    link_ = TcpLink::Adopt(shared_.loop, fd, std::move(stream), std::move(events));
+    AwaitRequest();
+  }
 
   void CloseAfter(int delay_ms) {
     timer_ = shared_.loop.After(delay_ms, [this] { Close(); });
@@ -151,14 +179,16 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void OnDrained() {
     if (!sending_) return;
     const bool keep_alive = std::exchange(sending_, std::nullopt)->keep_alive;
-    if (!keep_alive) link_->FinishSending();
+    if (!keep_alive && link_->plain()) link_->FinishSending();
     // The next request waits for another iteration, so that a pipeline does not hold up the loop.
     timer_ = shared_.loop.After(0, [this, keep_alive] { keep_alive ? AwaitRequest() : Close(); });
   }
 
   Shared& shared_;
   const std::string peer_;
-  std::shared_ptr<TcpLink> link_;
+  // Another thread owns the socket during the TLS handshake. Close uses this duplicate to abort the handshake.
+  int handshake_fd_ = -1;
+  std::shared_ptr<TcpLink> link_;  // null during the handshake
   std::unique_ptr<EventLoop::Timer> timer_;
   std::string input_;
   std::optional<http::request_parser<http::string_body>> parser_;  // none while a request is being answered
@@ -169,12 +199,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
 }  // namespace
 
 struct HttpServer::Impl {
-  void Accept(int fd, std::string peer) {
+  void Accept(int fd, std::string peer, Tls* tls) {
     if (open() >= shared.limits.connections) {
       const auto idle = std::ranges::find_if(shared.connections, &Connection::awaits_request);
       (idle != shared.connections.end() ? *idle : shared.connections.front())->Close();
     }
-    shared.connections.emplace_back(std::make_shared<Connection>(shared, std::move(peer)))->Start(fd);
+    shared.connections.emplace_back(std::make_shared<Connection>(shared, std::move(peer)))->Start(fd, tls);
   }
 
   size_t open() const { return shared.connections.size(); }
@@ -193,15 +223,15 @@ HttpServer::HttpServer(EventLoop& loop, Handler handler, Limits limits)
 
 HttpServer::~HttpServer() { impl_->CloseAll(); }
 
-Error HttpServer::Listen(const std::vector<std::string>& bind, uint16_t port, int backlog) {
+Error HttpServer::Listen(const std::vector<std::string>& bind, uint16_t port, int backlog, Tls* tls) {
   impl_->acceptors.clear();
   impl_->listening.clear();
   impl_->CloseAll();
   if (port == 0) return {};
   Error error = TcpAcceptor::Listen(
       impl_->shared.loop, bind, port, backlog,
-      [impl = impl_.get()](int fd, const std::string& ip, uint16_t from) {
-        impl->Accept(fd, fmt::format("{}:{}", ip, from));
+      [impl = impl_.get(), tls](int fd, const std::string& ip, uint16_t from) {
+        impl->Accept(fd, fmt::format("{}:{}", ip, from), tls);
       },
       impl_->acceptors);
   if (error) {

@@ -14,6 +14,7 @@
 namespace tessera {
 
 class EventLoop;
+class Tls;
 
 class HttpServer {
  public:
@@ -37,7 +38,7 @@ class HttpServer {
 
   struct Limits {
     size_t connections = 16;  // one more closes the oldest idle one, so that a probe always gets in
-    uint32_t header_bytes = 8 << 10;
+    uint32_t header_bytes = 32 << 10;  // a browser sends the cookies of every service on the same host
     int request_ms = 10'000;  // for a whole request to arrive, the wait on an idle connection included, ...
     int reply_ms = 10'000;    // ... and for its reply to leave
   };
@@ -47,7 +48,8 @@ class HttpServer {
   ~HttpServer();
 
   // Closes earlier listeners and connections; port 0 only that. Empty = listening, otherwise why not.
-  Error Listen(const std::vector<std::string>& bind, uint16_t port, int backlog);
+  // With `tls` it serves HTTPS.
+  Error Listen(const std::vector<std::string>& bind, uint16_t port, int backlog, Tls* tls = nullptr);
   const std::vector<std::string>& listening() const;
   size_t connections() const;
 

@@ -60,10 +60,11 @@ Monitoring::Monitoring(EventLoop& loop, const Services& services)
 
 Error Monitoring::Listen() {
   const config::Config& config = services_.config;
+  Tls* const tls = config.metrics_tls ? &services_.tls : nullptr;
   Error error = http_.Listen(config.metrics_bind.empty() ? config.bind : config.metrics_bind,
-                             static_cast<uint16_t>(config.metrics_port), kBacklog);
+                             static_cast<uint16_t>(config.metrics_port), kBacklog, tls);
   if (!error && !http_.listening().empty())
-    log::Notice("Monitoring by HTTP on {}", fmt::join(http_.listening(), ", "));
+    log::Notice("Monitoring by {} on {}", config.metrics_tls ? "HTTPS" : "HTTP", fmt::join(http_.listening(), ", "));
   return error;
 }
 

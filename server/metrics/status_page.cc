@@ -54,14 +54,25 @@ std::optional<status::Plan> PlanOf(const cluster::shape::Status& shape) {
   return plan;
 }
 
+// Empty if the page accepts logins.
+std::string_view WhyLoginIsOff(const config::Config& config) {
+  if (config.metrics_login == config::MetricsLogin::kNo) return "Logins are off: metrics-login is no\n";
+  const bool needs_certificate =
+      config.port == 0 && config.tls_port != 0 && config.tls_auth_clients == config::TlsAuthClients::kYes;
+  if (config.metrics_login == config::MetricsLogin::kAuto && needs_certificate && !config.metrics_tls)
+    return "Logins are off, because clients need a certificate. Set metrics-tls yes, or metrics-login yes\n";
+  return {};
+}
+
+std::string LoginName(const HttpServer::Request& request) { return request.user.empty() ? "default" : request.user; }
+
 // A user without a password does not count: a server without one relies on its data port being out of reach.
 std::shared_ptr<const acl::User> LogIn(const Services& services, const HttpServer::Request& request) {
   if (request.password.empty()) return nullptr;
   Session session(0);
   session.peer = request.peer;
   session.created_us = session.last_interaction_us = MonotonicUs();
-  const bool is_known =
-      services.permissions.LogIn(session, request.user.empty() ? "default" : request.user, request.password, "AUTH");
+  const bool is_known = services.permissions.LogIn(session, LoginName(request), request.password, "AUTH");
   return is_known && !session.user->has_no_password() ? session.user : nullptr;
 }
 
@@ -94,9 +105,14 @@ struct StatusPage::Job {
 };
 
 HttpServer::Response StatusPage::Get(View view, const HttpServer::Request& request) {
-  // A wrong login does not hide the public page, because it may be meant for a proxy in front of this port.
-  const std::shared_ptr<const acl::User> user = LogIn(services_, request);
-  if (user == nullptr && (view == View::kLogin || view == View::kMemory)) return {.status = 401, .body = kLoginHelp};
+  const bool needs_login = view == View::kLogin || view == View::kMemory;
+  const std::string_view refusal = WhyLoginIsOff(services_.config);
+  if (needs_login && !refusal.empty()) return {.status = 403, .body = std::string(refusal)};
+  // On a public page, the login may be meant for a proxy in front of this port. A wrong one does not hide the page, and
+  // an unknown name does not count as a failed AUTH.
+  const bool logs_in = refusal.empty() && (needs_login || services_.users.Find(LoginName(request)) != nullptr);
+  const std::shared_ptr<const acl::User> user = logs_in ? LogIn(services_, request) : nullptr;
+  if (user == nullptr && needs_login) return {.status = 401, .body = kLoginHelp};
   const Viewer viewer = user != nullptr ? Viewer(services_, user) : Viewer();
   if (view == View::kMemory && !viewer.measures_memory())
     return {.status = 403, .body = "This user needs +memory|prefixes\n"};

@@ -47,7 +47,8 @@ std::string StampOfFiles(const config::Config& config) {
 }  // namespace
 
 bool Tls::Wanted(const config::Config& config) {
-  return config.tls_port != 0 || config.tls_replication || config.tls_cluster || config.tls_cluster_mixed;
+  return config.tls_port != 0 || config.tls_replication || config.tls_cluster || config.tls_cluster_mixed ||
+         config.metrics_tls;
 }
 
 Error Tls::Prepare() { return loaded_.answers != nullptr || !Wanted(config_) ? Error() : Configure(); }

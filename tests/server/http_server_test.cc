@@ -126,7 +126,7 @@ TEST_F(HttpServerTest, RefusesWhatItDoesNotServe) {
       {"nonsense\r\n\r\n", 400},
       {"*1\r\n$4\r\nPING\r\n", 400},
       {"GET /ok HTTP/9.9\r\n\r\n", 400},
-      {std::string("GET /ok HTTP/1.1\r\nA: ") + std::string(9000, 'a') + "\r\n\r\n", 431},
+      {std::string("GET /ok HTTP/1.1\r\nA: ") + std::string(33000, 'a') + "\r\n\r\n", 431},
       {"POST /ok HTTP/1.1\r\nContent-Length: 1000000\r\n\r\n", 413},
       {"POST /ok HTTP/1.1\r\nContent-Length: x\r\n\r\n", 400},
   };

@@ -13,11 +13,13 @@ def basic_login(login):
     return {"Authorization": "Basic " + base64.b64encode(":".join(login).encode()).decode()} if login else {}
 
 
-def get(port, path, timeout_s=30, method="GET", login=None):
-    """Status and body."""
+def get(port, path, timeout_s=30, method="GET", login=None, headers=None, tls=None):
+    """Status and body. `tls` is an SSL context."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_s)
+    if tls:
+        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=timeout_s, context=tls)
     try:
-        connection.request(method, path, headers=basic_login(login))
+        connection.request(method, path, headers=basic_login(login) | (headers or {}))
         response = connection.getresponse()
         return response.status, response.read().decode()
     finally:

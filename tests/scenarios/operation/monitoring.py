@@ -302,7 +302,7 @@ def test_bad_http(options):
             return text
 
     contains(answer(encode(["PING"])), b"400 Bad Request")
-    contains(answer(b"GET / HTTP/1.1\r\nA: " + b"x" * 20000 + b"\r\n\r\n"), b" 431 ")
+    contains(answer(b"GET / HTTP/1.1\r\nA: " + b"x" * 40000 + b"\r\n\r\n"), b" 431 ")
     contains(answer(b"PUT /metrics HTTP/1.1\r\nContent-Length: 99999999\r\n\r\n"), b" 413 ")
     contains(answer(b"GET /../../etc/passwd HTTP/1.1\r\nConnection: close\r\n\r\n"), b"404 Not Found")
     for _ in range(300):

@@ -59,6 +59,9 @@
 {{- fail (printf "extraConfig cannot have %q, because probes, Services and other pods connect to each pod's own address. Use networkPolicy to restrict clients." (trim .)) -}}
 {{- end -}}
 {{- end -}}
+{{- if regexMatch `(?im)^\s*metrics-tls\s+["']?yes` $v.extraConfig -}}
+{{- fail "extraConfig cannot have metrics-tls, because the probes use plain HTTP." -}}
+{{- end -}}
 {{- if regexMatch `(?im)^\s*failover-witness\s+["']?yes` $v.extraConfig -}}
 {{- fail "extraConfig cannot set failover-witness, because no pod would hold data." -}}
 {{- end -}}
