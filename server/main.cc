@@ -44,6 +44,7 @@
 #include "server/process/cluster_creator.h"
 #include "server/process/daemon.h"
 #include "server/process/pid_file.h"
+#include "server/process/sentinel.h"
 #include "server/process/systemd.h"
 #include "server/records/log.h"
 #include "server/tools/main.h"
@@ -58,6 +59,7 @@ constexpr std::string_view kHelp =
     "       tessera-server --print-option NAME [arguments] (print the value that a start would give the option)\n"
     "       tessera-server --check-rdb FILE or --check-aof MANIFEST (check whether the data can be loaded)\n"
     "       tessera-server --backup, --restore or --status [arguments] (see tessera-cluster --help)\n"
+    "       tessera-server /path/to/sentinel.conf --sentinel (start Redis's redis-sentinel instead)\n"
     "       tessera-server -v or --version\n"
     "       tessera-server -h or --help\n"
     "\n"
@@ -196,6 +198,10 @@ int main(int argc, char** argv) {
     return 0;
   }
   if (args.size() >= 2 && args[0] == "--print-option") return PrintOption(args[1], std::span(args).subspan(2));
+  if (std::ranges::count(args, tessera::kSentinelFlag) != 0) {
+    fmt::print(stderr, "{}\n", tessera::ExecSentinel(args));
+    return 1;
+  }
 
   tessera::config::Options options(tessera::AllOptionsWithTypes());
   tessera::config::SetMemoryLimit(options.mutable_config(),

@@ -212,8 +212,8 @@ class Loader {
     if (EqualsIgnoreCase(name, "role"))
       return "ACL roles are not supported: give the role's rules to each of its users";
     if (EqualsIgnoreCase(name, "sentinel"))
-      return "Tessera cannot watch other servers as a Sentinel. Use a failover group instead: its nodes fail over by "
-             "themselves and answer Sentinel clients (--failover-group, --failover-group-members, --sentinel-port)";
+      return "This directive is for Redis's Sentinel. Start that with --sentinel, or use a failover group: its nodes "
+             "fail over by themselves and answer Sentinel clients (--failover-group, --sentinel-port)";
     return std::string(kBadDirective);
   }
 

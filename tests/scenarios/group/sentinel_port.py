@@ -186,8 +186,7 @@ def test_refused_configurations(options):
     path = os.path.join(temporary_directory(), "sentinel.conf")
     with open(path, "w") as file:
         file.write("sentinel monitor mymaster 127.0.0.1 6379 2\n")
-    for arguments in (["--sentinel"], ["--sentinel", "--port", free_port()], [path, "--sentinel"]):
-        contains(run([options.server, *arguments], check=False), "Use a failover group instead")
+    contains(run([options.server, path], check=False), "Start that with --sentinel, or use a failover group")
     server = Server(options.server, sentinel_port=free_port()).launch()
     equal(server.wait(), 1)
     contains(server.log(), "sentinel-port and primary-port need failover-group")

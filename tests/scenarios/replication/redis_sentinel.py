@@ -1,0 +1,37 @@
+"""--sentinel starts Redis's Sentinel, which can watch Tessera nodes. other_images.py tests the same in the image."""
+
+import os
+import pathlib
+import shutil
+
+from support.process import Server, run, temporary_directory
+from support.scenario import contains, equal
+from support.wait import eventually
+
+
+def test_the_missing_package_is_named(options):
+    for arguments in (["--sentinel"], ["sentinel.conf", "--sentinel", "--port", 0]):
+        output = run(["env", f"PATH={temporary_directory()}", options.server, *arguments], check=False)
+        contains(output, "Install the package redis-sentinel")
+
+
+def test_a_sentinel_promotes_a_replica(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    primary.call("SET", "k", "v")
+    replica = Server(options.server, replicaof=[primary.host, primary.port]).start()
+    eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60, "the replica is in sync")
+
+    directory = pathlib.Path(temporary_directory())
+    (directory / "redis-sentinel").symlink_to(os.path.abspath(shutil.which(options.reference)))
+    configuration = directory / "sentinel.conf"
+    configuration.write_text(f"sentinel monitor main {primary.host} {primary.port} 1\n")
+    sentinel = Server(options.server, config_file=str(configuration), prefix=["env", f"PATH={directory}:{os.environ['PATH']}"])
+    sentinel.options = {"bind": sentinel.host, "sentinel": []}  # Redis would refuse the options of TESSERA_TEST_TIERING and the like.
+    sentinel.start()
+    run_id = replica.info("server")["run_id"]
+    eventually(lambda: run_id in str(sentinel.call("SENTINEL", "REPLICAS", "main")), 60, "the Sentinel knows the replica")
+
+    primary.kill()
+    sentinel.call("SENTINEL", "SET", "main", "down-after-milliseconds", 2000, "failover-timeout", 5000)
+    eventually(lambda: int(sentinel.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")[1]) == replica.port, 90, "the replica is promoted")
+    equal(replica.call("GETSET", "k", "new"), b"v")
