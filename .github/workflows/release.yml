@@ -16,17 +16,25 @@ jobs:
   package:
     strategy:
       matrix:
+        # A package needs the library versions of the release that built it.
+        debian: [12, 13]
         architecture: [amd64, arm64]
     runs-on: ${{ matrix.architecture == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
-    container: debian:bookworm
+    container: debian:${{ matrix.debian }}
     steps:
       - uses: actions/checkout@v4
       - run: conf/install-packages build package
       - run: cmake --preset release -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=${GITHUB_REF_NAME#v}"
       - run: cmake --build build/release --target deb
+      - name: Install the package, and name it after the Debian release
+        run: |
+          package=$(echo build/release/*.deb)
+          apt-get install -y -q "./$package"
+          tessera-server --version
+          mv "$package" "${package%_*}_debian${{ matrix.debian }}_${package##*_}"
       - uses: actions/upload-artifact@v4
         with:
-          name: package-${{ matrix.architecture }}
+          name: package-${{ matrix.debian }}-${{ matrix.architecture }}
           path: build/release/*.deb
 
   image:
@@ -42,7 +50,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          name: package-${{ matrix.architecture }}
+          name: package-12-${{ matrix.architecture }}
           path: build/release
       - name: Build, check and push the image
         env:
@@ -78,8 +86,8 @@ jobs:
           tags=(-t "$image:$version")
           prerelease=false
           if [[ $version == *-* ]]; then prerelease=true; else tags+=(-t "$image:latest"); fi
-          helm package conf/helm/tessera --version "$version" --app-version "$version" --destination build/assets
+          conf/helm/package "$image" "$version" build/assets
           docker login ghcr.io -u "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           docker buildx imagetools create "${tags[@]}" "$image:$version-amd64" "$image:$version-arm64"
           gh release create "$GITHUB_REF_NAME" build/assets/* --verify-tag "--prerelease=$prerelease" --title "Tessera $version" \
-            --notes "The image is $image:$version. The packages are for Debian 12. Read docs/guides/upgrading.md before you upgrade."
+            --notes "The image is $image:$version. The packages are for Debian 12 and 13. Read docs/guides/upgrading.md before you upgrade."

@@ -272,6 +272,7 @@ def test_bad_values_are_refused_with_the_reason():
         ({"image": {"tag": 20261226}}, "tag"),
         (merged(EVERYTHING["cluster"], {"networkPolicy": {"clientsFrom": []}}), "ipBlock"),
         ({"extraConfig": "hz 20\nbind 127.0.0.1 -::1"}, 'cannot have "bind 127.0.0.1 -::1"'),
+        ({"extraConfig": "metrics-tls yes"}, "cannot have"),
         ({"extraConfig": "metrics-bind 10.0.0.0"}, "cannot have"),
         ({"extraConfig": "appendonly no"}, "cannot switch appendonly off"),
     ]:
@@ -586,3 +587,12 @@ def test_a_pod_that_may_be_leaving_does_not_stop_with_its_keys():
     equal(stop_pod(WANTED="3x1", CACHED="4x1"), "chart: this pod is drained")
     equal(stop_pod(WANTED="3x1", DNS_FROM="110"), "chart: this pod is drained")
     equal(stop_pod(WANTED="3x1", DNS_FROM="110", keyspace=""), "chart: stopping anyway")
+
+
+def test_the_released_chart_names_the_published_image():
+    directory = temporary_directory()
+    run([os.path.join(ROOT, "conf/helm/package"), "registry.example/owner/tessera", "1.2.3-rc1", directory])
+    rendered = run([HELM, "template", os.path.join(directory, "tessera-1.2.3-rc1.tgz"), "--set", "auth.password=secret"])
+    equal(set(re.findall(r'image: "?([^"\s]+)', rendered)), {"registry.example/owner/tessera:1.2.3-rc1"})
+    with open(os.path.join(ROOT, ".github/workflows/release.yml")) as workflow:
+        contains(workflow.read(), 'conf/helm/package "$image" "$version"')
