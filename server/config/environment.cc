@@ -21,10 +21,13 @@ namespace {
 // A container's ports are reachable only where they are published. `docker stop` kills after ten seconds.
 constexpr std::string_view kImageDefaults = "protected-mode no\nshutdown-timeout 7";
 
+// Bitnami's images write the variables into these files, so the variables override them.
+constexpr std::string_view kTemplateFiles[] = {"/opt/bitnami/redis/etc/redis.conf",
+                                               "/opt/bitnami/valkey/etc/valkey.conf"};
 // Other images read these files by default. Of the main files only the first that exists is read.
-constexpr std::string_view kMainFiles[] = {
-    "/opt/bitnami/redis/mounted-etc/redis.conf", "/opt/bitnami/valkey/mounted-etc/valkey.conf",
-    "/opt/bitnami/redis/etc/redis.conf", "/opt/bitnami/valkey/etc/valkey.conf", "/redis-stack.conf"};
+constexpr std::string_view kMainFiles[] = {"/opt/bitnami/redis/mounted-etc/redis.conf",
+                                           "/opt/bitnami/valkey/mounted-etc/valkey.conf", kTemplateFiles[0],
+                                           kTemplateFiles[1], "/redis-stack.conf"};
 constexpr std::string_view kOverrideFiles[] = {"/opt/bitnami/redis/mounted-etc/overrides.conf",
                                                "/opt/bitnami/valkey/mounted-etc/overrides.conf"};
 
@@ -208,8 +211,10 @@ std::string Environment::AddTo(CommandLine& command_line) {
   command_line.variables.insert(command_line.variables.end(), effects_.options.begin(), effects_.options.end());
   command_line.disabled_commands = effects_.disabled_commands;
   sources_.insert(effects_.disabled_commands.source);
-  for (const Directives& directives : command_line.variables) sources_.insert(directives.source);
-  if (in_image_) command_line.variables.push_back({"the image's defaults", std::string(kImageDefaults)});
+  for (const Directives& directives : effects_.options) sources_.insert(directives.source);
+  if (in_image_)
+    command_line.variables.insert(command_line.variables.begin(),
+                                  Directives{"the image's defaults", std::string(kImageDefaults)});
   return {};
 }
 
@@ -257,8 +262,9 @@ void Environment::AddMountedFiles(CommandLine& command_line) {
       continue;
     }
     mounted_files_.push_back(path);
+    auto& target = std::ranges::count(kTemplateFiles, path) != 0 ? command_line.variables : command_line.before_file;
     // Those images keep the server in the foreground whatever the file says.
-    command_line.before_file.push_back({path, fmt::format("include {}\ndaemonize no", protocol::Quoted(path))});
+    target.push_back({path, fmt::format("include {}\ndaemonize no", protocol::Quoted(path))});
   }
 }
 
@@ -290,9 +296,12 @@ std::string Environment::AddDataDirectory(CommandLine& command_line) {
   std::string text = fmt::format("dir {}", protocol::Quoted(directory.string()));
   // Bitnami's default configuration has the AOF on, so an RDB file on its volume is missing or out of date.
   const bool is_bitnamis = directory.string().starts_with("/bitnami/");
-  if (!has_mounted_main_file_ && (is_bitnamis || (source == effects_.data_directory.name && HoldsAof(directory))))
-    text += "\nappendonly yes";
-  command_line.variables.push_back({source, text});
+  const bool from_variable = source == effects_.data_directory.name;
+  if (!has_mounted_main_file_ && (is_bitnamis || (from_variable && HoldsAof(directory)))) text += "\nappendonly yes";
+  // A variable overrides a template file, but a volume does not.
+  std::vector<Directives>& target = command_line.variables;
+  target.insert(from_variable ? target.end() : target.begin(), Directives{source, text});
+  sources_.insert(source);
   return {};
 }
 

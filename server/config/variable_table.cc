@@ -13,6 +13,7 @@ namespace {
 using Context = const VariableContext&;
 
 constexpr std::string_view kStandardPort = "6379";
+constexpr std::string_view kEveryAddress = "* -::*";
 constexpr std::string_view kListSeparators = ",; \t\r\n";
 
 std::string_view ValueOr(std::string_view value, std::string_view otherwise) {
@@ -42,7 +43,7 @@ std::string_view NotCreator(Context c) {
 std::string_view DynamicIps(Context c) {
   return c.Get("*_CLUSTER_DYNAMIC_IPS") == "no" ? "" : "REDIS_CLUSTER_DYNAMIC_IPS is not no";
 }
-std::string_view NoSentinel(Context) { return "Sentinel is not supported"; }
+std::string_view NoSentinel(Context) { return "the server does not ask a Sentinel for its primary"; }
 std::string_view NoModules(Context) { return "modules are not supported"; }
 std::string_view NoDnsWait(Context) { return "host names are resolved again until the nodes respond"; }
 std::string_view NoEffect(Context) { return "it has no effect in this image"; }
@@ -63,13 +64,12 @@ void UseOtherImagesPassword(Context c) {
 
 void UseAllowEmptyPassword(Context c) {
   if (c.value == "no") c.effects.need_password.push_back(c.name + "=no");
+  if (c.value == "yes") c.Set("protected-mode", "no");
 }
 
 // Bitnami's images.
 
-void UseRemoteConnections(Context c) {
-  if (c.value == "no") c.Set("bind", "127.0.0.1 -::1");
-}
+void UseRemoteConnections(Context c) { c.Set("bind", c.value == "yes" ? kEveryAddress : "127.0.0.1 -::1"); }
 
 void UseDisabledCommands(Context c) {
   c.effects.disabled_commands.source = c.name;
@@ -103,6 +103,8 @@ void UseTlsEnabled(Context c) {
 }
 
 void UseNodes(Context c) {
+  // The configuration file of Bitnami's chart binds only the loopback addresses.
+  if (c.Get("*_ALLOW_REMOTE_CONNECTIONS").empty()) c.Set("bind", kEveryAddress);
   c.Set("cluster-enabled", "yes");
   c.Set("cluster-seeds", fmt::to_string(fmt::join(SplitList(c.value, kListSeparators), " ")));
 }
@@ -128,6 +130,8 @@ void UseModuleArguments(Context c, std::string_view file) {
 // The operator of OT-Container-Kit.
 
 void UseSetupMode(Context c) {
+  if (c.value == "sentinel")
+    c.effects.error = "SETUP_MODE=sentinel needs the image's entrypoint without arguments, or redis-sentinel FILE";
   if (c.Get("EXTERNAL_CONFIG_FILE").empty())
     c.effects.extra_files.emplace_back("/etc/redis/external.conf.d/redis-additional.conf");
   if (c.value != "cluster") return;
@@ -150,7 +154,7 @@ void UseTlsMode(Context c) {
 }
 
 void UseAclMode(Context c) {
-  if (c.value == "yes") c.Set("aclfile", "/etc/redis/user.acl");
+  if (c.value == "yes") c.Set("aclfile", ValueOr(c.Get("ACL_FILE_PATH"), "/etc/redis/user.acl"));
 }
 
 // Tessera's own.
@@ -241,10 +245,16 @@ constexpr Variable kVariables[] = {
     {.name = "REDIS_PORT", .apply = UseOperatorPort, .flags = kOperatorOnly | kPortNumber},
     {.name = "EXTERNAL_CONFIG_FILE", .apply = UseExtraFile, .flags = kOperatorOnly},
     {.name = "ACL_MODE", .apply = UseAclMode, .flags = kOperatorOnly | kSwitch},
+    {.name = "ACL_FILE_PATH", .flags = kOperatorOnly},
+    {.name = "REDIS_MAX_MEMORY", .option = "maxmemory", .flags = kOperatorOnly},
     {.name = "TLS_MODE", .apply = UseTlsMode, .flags = kOperatorOnly | kSwitch},
     {.name = "REDIS_TLS_CERT", .option = "tls-cert-file", .flags = kOperatorOnly, .unless = NoTlsMode},
     {.name = "REDIS_TLS_CERT_KEY", .option = "tls-key-file", .flags = kOperatorOnly, .unless = NoTlsMode},
-    {.name = "REDIS_TLS_CA_KEY", .option = "tls-ca-cert-file", .flags = kOperatorOnly, .unless = NoTlsMode},
+    {.name = "REDIS_TLS_CA_CERT",
+     .option = "tls-ca-cert-file",
+     .flags = kOperatorOnly,
+     .alias = "REDIS_TLS_CA_KEY",
+     .unless = NoTlsMode},
     {.name = "NODEPORT", .flags = kOperatorOnly, .unless = NoEffect},
 
     // Tessera's own.

@@ -189,10 +189,17 @@ def test_variables_set_their_options(options):
             {"SETUP_MODE": "cluster", "TLS_MODE": "true", "REDIS_TLS_CERT": "/c"},
             {"cluster-enabled": "yes", "port": "0", "tls-cert-file": "/c"},
         ),
+        ({**operator, "TLS_MODE": "true", "REDIS_TLS_CA_CERT": "/new"}, {"tls-ca-cert-file": "/new"}),
+        ({**operator, "TLS_MODE": "true", "REDIS_TLS_CA_KEY": "/old"}, {"tls-ca-cert-file": "/old"}),
+        ({**operator, "ACL_MODE": "true", "ACL_FILE_PATH": "/a", "REDIS_MAX_MEMORY": "8000000"}, {"aclfile": "/a", "maxmemory": "8000000"}),
         ({**operator, "EXTERNAL_CONFIG_FILE": file_with("maxclients 77\ndaemonize yes")}, {"maxclients": "77", "daemonize": "no"}),
     ):
         for option, value in expected.items():
             equal(value_of(options, option, variables), value, f"{option} with {variables}")
+
+
+def test_a_sentinels_pod_never_starts_a_data_server(options):
+    contains(refusal(options, {"SETUP_MODE": "sentinel"}), "SETUP_MODE=sentinel needs the image's entrypoint")
 
 
 def test_commands_are_disabled(options):
