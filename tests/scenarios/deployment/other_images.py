@@ -81,6 +81,12 @@ def file_with(text, mode=0o644):
     return path
 
 
+def run_script(options, script, *flags):
+    """The lines that bash prints in a container without a network."""
+    name = image(options)
+    return engine.run("--rm", "--no-healthcheck", "--net", "none", *flags, name, "bash", "-ec", script).splitlines()
+
+
 def volume_of_redis(options, **arguments):
     """A directory in which the real Redis has left the key `old`."""
     redis = Server(options.reference, **arguments).start()
@@ -153,6 +159,72 @@ def test_bitnami_cluster(options):
         engine("kill", *names, check=False)
         engine("rm", "-f", "-v", *names, check=False)
         engine("network", "rm", network, check=False)
+
+
+def test_variables_override_bitnamis_template_but_not_its_mounted_file(options):
+    configuration = file_with("bind 127.0.0.1\nprotected-mode yes\nappendonly no\nshutdown-timeout 3\ndir /tmp\n")
+    variables = ["-eREDIS_NODES=a b c", "-eREDIS_AOF_ENABLED=yes", "-eALLOW_EMPTY_PASSWORD=yes", "-eREDIS_DATA_DIR=/var/tmp"]
+    script = "for name in bind protected-mode appendonly shutdown-timeout dir; do redis-server --print-option $name; done"
+    as_in_the_file = ["127.0.0.1", "yes", "no", "3", "/tmp"]
+    for directory, flags, expected in (
+        ("etc", variables, ["* -::*", "no", "yes", "3", "/var/tmp"]),
+        ("etc", [f"-v{temporary_directory()}:/bitnami/redis/data"], as_in_the_file),
+        ("mounted-etc", variables, as_in_the_file),
+    ):
+        equal(run_script(options, script, *flags, f"-v{configuration}:/opt/bitnami/redis/{directory}/redis.conf"), expected)
+
+
+def test_what_the_scripts_of_charts_need(options):
+    script = """
+        for name in file log net os validations; do . /opt/bitnami/scripts/lib$name.sh; done
+        is_boolean_yes TRUE && ! is_boolean_yes "" && echo switches
+        third_time() { ((++calls == 3)); }
+        retry_while third_time 2 0 || echo "gave up after $calls"
+        retry_while "eval third_time && echo succeeded" 2 0
+        wait_for_dns_lookup pod 1 0
+        echo '# dir /a' >file; replace_in_file file '^#* *dir .*' 'dir /b' false; cat file
+        info hidden 2>/dev/null; debug hidden
+        echo 'if [[ 1 -eq 1 ]]; then echo brackets; fi' >file; sh file
+        command -v openssl
+    """
+    expected = ["switches", "gave up after 2", "succeeded", "127.0.0.9", "dir /b", "brackets", "/usr/bin/openssl"]
+    equal(run_script(options, script, "--add-host=pod:127.0.0.9"), expected)
+
+
+def test_every_spelling_starts_a_sentinel(options):
+    script = """
+        for command in redis-sentinel valkey-sentinel 'redis-server --sentinel' 'valkey-server --sentinel'; do
+          set -- $command
+          echo 'sentinel monitor main 127.0.0.1 7000 1' >sentinel.conf
+          $1 sentinel.conf $2 >/dev/null &
+          until redis-cli -p 26379 ping &>/dev/null; do kill -0 $!; sleep 0.05; done
+          valkey-cli -p 26379 sentinel get-primary-addr-by-name main
+          tessera-health
+          kill $!; wait
+        done
+    """
+    equal(run_script(options, script), ["127.0.0.1", "7000", "a Sentinel is running"] * 4)
+
+
+def test_an_operators_sentinel(options):
+    password = 'a "b" \\c'
+    primary = Server(options.server, requirepass="secret").start()
+    variables = {
+        "SETUP_MODE": "sentinel", "SENTINEL_PORT": "{port}", "REDIS_PASSWORD": password, "MASTER_GROUP_NAME": "main", "IP": primary.host,
+        "PORT": primary.port, "MASTER_PASSWORD": "secret",
+    }  # fmt: skip
+    sentinel = Container(options, variables, password=password)
+
+    def wait_for_field(value):
+        eventually(lambda: value.encode() in sentinel("SENTINEL", "MASTER", "main"), 60, f"the Sentinel reports {value}")
+
+    with primary.client() as client:
+        client.ok("AUTH", "secret")
+        wait_for_field(client.info("server")["run_id"])
+    sentinel("SENTINEL", "SET", "main", "failover-timeout", 7654321)
+    equal(sentinel.stop(), 0)
+    engine("start", sentinel.name)
+    wait_for_field("7654321")
 
 
 def test_redis_stack(options):
