@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "server/store/prefetch_line.h"
+
 namespace tessera {
 
 bool EvictionPool::is_random() const {
@@ -52,6 +54,7 @@ bool EvictionPool::IsRecent(const Candidate& candidate) const {
 
 bool EvictionPool::Refill() {
   constexpr uint64_t kKeysPerEviction = 256, kSamplesMax = 1 << 16;
+  constexpr size_t kLineBytes = 64, kUsualLines = 5;
   const uint64_t keys = CountEvictable();
   if (keys == 0) return false;
   takes_left_ = batch_ = std::clamp<size_t>(keys / kKeysPerEviction, 1, kBatchMax);
@@ -62,6 +65,9 @@ bool EvictionPool::Refill() {
     // More samples than keys would draw the same ones again.
     const size_t count = std::min({wanted, CountEvictable(db) * 2, kSamplesMax});
     db.Sample({count, only_volatile(), /*by_bucket=*/wanted >= 4 * batch_}, samples_);
+    // The adaptive score reads the value's length, which may be in the next cache line.
+    if (factor != 1)
+      for (const store::EntryRef entry : samples_) store::PrefetchLine(entry.block() + kLineBytes / 2);
     // In their own order, equal scores would empty whole buckets.
     constexpr size_t kStride = 5;
     for (size_t first = 0; first < kStride; ++first)
@@ -70,6 +76,8 @@ bool EvictionPool::Refill() {
   }
   for (Candidate& candidate : pool_) {
     if (!candidate.entry) continue;
+    // A new key will soon take this block.
+    for (size_t line = 1; line < kUsualLines; ++line) store::PrefetchLine(candidate.entry.block() + line * kLineBytes);
     const store::KeyRef key = keyspace_.Prepare(std::exchange(candidate.entry, {}).key());
     candidate.hash = key.hash();
     candidate.slot = key.slot();
