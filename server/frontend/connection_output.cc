@@ -165,6 +165,10 @@ bool Connection::OutputFull() {
 }
 
 [[gnu::noinline]] void Connection::CheckOutputLimit(int64_t now_ms) {
+  if (session_.kind == SessionKind::kNormal && session_.out.size() <= kOutputNotCounted && !output_full_) {
+    soft_limit_since_ms_ = 0;
+    return;
+  }
   const config::OutputBufferLimit& limit = LimitOf(session_, frontend_.services().config);
   auto used = frontend_.services().replication.replicas().StreamBytesWaiting(session_);
   if (session_.kind != SessionKind::kReplica) used -= std::min(used, kOutputNotCounted);
