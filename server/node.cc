@@ -467,10 +467,7 @@ int Node::Run(const StartHooks& hooks) {
   if (!p.config.replicaof_host.empty() && p.bus == nullptr)
     p.replication.Follow(p.config.replicaof_host, static_cast<uint16_t>(p.config.replicaof_port));
   hooks.loaded();
-  // Alerts and test libraries wait for these very words.
-  if (p.config.port != 0) log::Notice("Ready to accept connections tcp");
-  if (!p.config.unixsocket.empty()) log::Notice("Ready to accept connections unix");
-  if (p.config.tls_port != 0) log::Notice("Ready to accept connections tls");
+  if (!p.frontend.listeners().awaits_readiness()) p.frontend.listeners().LogReadiness();
   p.ready = true;
   p.activity_collector.Start(p.services, {UnixUs() / 1000, MonotonicUs()});
   p.InformSystemd();

@@ -11,6 +11,7 @@
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
+#include "server/config/supervision.h"
 
 namespace tessera {
 
@@ -94,7 +95,8 @@ Error ClusterShell::Start() {
         "Port {} is too high for cluster mode: the bus port is {} higher. Choose a port below {} or set cluster-port",
         main_port, cluster::kBusPortOffset, 65536 - cluster::kBusPortOffset);
   if (Error error = ReadNodesFile()) return error;
-  if (Error error = bus_->Listen(config.bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog),
+  const std::vector<std::string> bind = config::HasSupervisor() ? std::vector<std::string>{"127.0.0.1"} : config.bind;
+  if (Error error = bus_->Listen(bind, static_cast<uint16_t>(bus_port_), static_cast<int>(config.tcp_backlog),
                                  config.socket_mark_id))
     return error;
   files_->LoadSecret();

@@ -1,6 +1,7 @@
 #include "server/execution/user_file.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <iterator>
 #include <sstream>
@@ -10,6 +11,7 @@
 #include "persistence/files/atomic_file.h"
 #include "server/acl/users.h"
 #include "server/config/options.h"
+#include "server/config/supervision.h"
 #include "server/records/log.h"
 
 namespace tessera {
@@ -51,9 +53,13 @@ std::string UserFile::Load(const std::function<bool(std::string_view name)>& sta
 }
 
 FileWorker::Job UserFile::PrepareSave() const {
-  return [&files = files_, path = options_.config().aclfile,
+  // The nodes of one supervisor share the file, and save it at the same time.
+  const std::string suffix = config::HasSupervisor() ? fmt::format(".tmp-{}", getpid()) : ".tmp";
+  return [&files = files_, suffix, path = options_.config().aclfile,
           text = users_.Text()](const FileWorker::Progress& progress) -> Error {
-    const auto status = persistence::ReplaceFile(files, path, text, persistence::OpenMode::kCreateSecret, progress);
+    auto file = persistence::AtomicFile::Create(files, path, path + suffix, persistence::OpenMode::kCreateSecret);
+    persistence::Status status = file.ok() ? file->Append(text) : file.status();
+    if (status.ok()) status = file->Commit(progress);
     if (status.ok()) return {};
     log::Warning("ACL SAVE failed: {}", status.text());
     return "ERR There was an error trying to save the ACLs: " + status.text();

@@ -19,6 +19,7 @@
 #include "server/execution/dispatcher.h"
 #include "server/execution/offload/offloads.h"
 #include "server/frontend/frontend.h"
+#include "server/net/socket_address.h"
 #include "server/proxy/proxy.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
@@ -363,13 +364,24 @@ void Connection::BecomeLinkFrom(std::string_view node_id) {
   CloseAfterReply();
 }
 
+void Connection::SwitchToDataPort() {
+  switches_port_ = true;
+  CloseAfterReply();
+}
+
 [[gnu::noinline]] void Connection::EndAfterLastReply() {
   if (awaits_other_nodes()) return;
-  if (link_from_ == nullptr) return CloseNow("done");
+  SocketAddress peer = {.length = sizeof(sockaddr_storage)};
+  const bool switches =
+      switches_port_ && getpeername(fd(), reinterpret_cast<sockaddr*>(&peer.storage), &peer.length) == 0;
+  if (link_from_ == nullptr && !switches) return CloseNow("done");
   closed_ = true;
   Want(false, false);
   frontend_.Remove(*this);
-  frontend_.EnsureProxy().AcceptLink(cluster::NodeId(*link_from_), {fd(), stream_});
+  if (!switches) return frontend_.EnsureProxy().AcceptLink(cluster::NodeId(*link_from_), {fd(), stream_});
+  const Frontend::PendingConnection client = {fd(), stream_, peer.ip(), peer.port(),
+                                              session_.tls ? Listeners::Listener::kTls : Listeners::Listener::kTcp};
+  frontend_.loop().Post([&frontend = frontend_, client] { frontend.Accept(client); });
 }
 
 [[gnu::noinline]] size_t Connection::RejectInput(const ReadBuffers& input) {

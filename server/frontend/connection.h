@@ -18,6 +18,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/clients/port_switch.h"
 #include "server/clients/session.h"
 #include "server/execution/held_output.h"
 #include "server/execution/parallel_reader.h"
@@ -45,6 +46,7 @@ struct Sending {
 
 class Connection final : public SessionLink,
                          public EventLoop::SocketWatcher,
+                         public PortSwitch,
                          public std::enable_shared_from_this<Connection> {
  public:
   Connection(Frontend& frontend, uint64_t id, int fd, std::shared_ptr<ByteStream> stream);
@@ -90,6 +92,7 @@ class Connection final : public SessionLink,
   size_t BytesInFlight() const override;
   ByteStream* stream() override { return stream_.get(); }
   void BecomeLinkFrom(std::string_view node_id) override;
+  void SwitchToDataPort() override;
 
  private:
   friend class Frontend;
@@ -125,7 +128,7 @@ class Connection final : public SessionLink,
   // In place of Execute, on proxy-port.
   size_t Forward(ReadBuffers& input);
   bool awaits_other_nodes() const;
-  // Closes the socket, or passes it on after BecomeLinkFrom.
+  // Closes the socket, or passes it on after BecomeLinkFrom or SwitchToDataPort.
   void EndAfterLastReply();
   // Updates the memory that the client's unexecuted requests count for.
   void CountInput(size_t argument_bytes = 0);
@@ -149,7 +152,7 @@ class Connection final : public SessionLink,
   bool read_posted_ = false, throttled_ = false, input_paused_ = false;
   bool in_held_list_ = false;
   bool is_restricted_ = false;  // it is in the reserve, and not of a node
-  bool close_after_reply_ = false;
+  bool close_after_reply_ = false, switches_port_ = false;
   bool output_full_ = false;   // some output was dropped, so the connection must be closed
   bool reads_slowly_ = false;  // see kOutputPause
   bool input_ended_ = false;   // the client has closed its side, but some input is not executed yet

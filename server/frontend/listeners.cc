@@ -42,7 +42,15 @@ void Listeners::OnReady() {
     log::Warning("The shared proxy-port stays closed. {}", error.text());
   } else if (config_.proxy_port != 0) {
     log::Notice("Accepting connections on the shared proxy-port {}", config_.proxy_port);
+    LogReadiness();
   }
+}
+
+// Alerts and test libraries wait for these very words, and then connect.
+void Listeners::LogReadiness() const {
+  if (config_.port != 0) log::Notice("Ready to accept connections tcp");
+  if (!config_.unixsocket.empty()) log::Notice("Ready to accept connections unix");
+  if (config_.tls_port != 0) log::Notice("Ready to accept connections tls");
 }
 
 void Listeners::Close() { listeners_ = {}; }

@@ -34,6 +34,7 @@ class Listeners {
   // A shared proxy-port stays closed until this node is ready, because the other nodes can serve its clients.
   bool awaits_readiness() const { return config_.proxy_port_shared && !has_been_ready_; }
   void OnReady();
+  void LogReadiness() const;
   void Close();
   std::vector<std::string> addresses() const;  // for the log
 

@@ -8,6 +8,7 @@
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/config/config.h"
+#include "server/config/supervision.h"
 #include "server/config/wait_limit.h"
 
 namespace tessera {
@@ -194,6 +195,7 @@ std::string PeerClient::LoginCommand() const {
 }
 
 PeerClient::Command PeerClient::LoginOf(const config::Config& config) {
+  if (config::HasSupervisor()) return {"AUTH", config::kSupervisorUser, std::string(config::SupervisorPassword())};
   // The nodes of a cluster or a failover group have the same options, and each may become a replica.
   if (config.masterauth.empty() && config.has_bus() && !config.requirepass.empty()) return {"AUTH", config.requirepass};
   if (config.masterauth.empty()) return {};

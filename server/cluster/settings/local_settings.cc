@@ -9,6 +9,7 @@
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/config/options.h"
+#include "server/config/supervision.h"
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
 #include "server/execution/server_state.h"
@@ -42,15 +43,20 @@ std::optional<acl::User> DefaultUserWith(const acl::Users& users, std::string_vi
   return user;
 }
 
+// Whether the options name requirepass as the nodes' password, and these rules of the default user refuse it.
+bool ContradictsRequirepass(const config::Config& config, const acl::User& user) {
+  const bool is_for_nodes =
+      config.masterauth.empty() || (config.masteruser.empty() && config.masterauth == config.requirepass);
+  return !config.requirepass.empty() && is_for_nodes && user.is_on() && !user.MayEnter(config.requirepass);
+}
+
 }  // namespace
 
 // LocalSettings::Check refuses rules that lock the nodes out. If these do, the configuration has changed after them.
 bool HasOutdatedPassword(const Services& services, const acl::User& user) {
   const acl::User& local = *services.users.default_user();
-  const std::string& password = services.config.requirepass;
   return services.bus->core().nodes().size() > 1 && user.name() == local.name() &&
-         PeerClient::LoginOf(services.config) == PeerClient::Command{"AUTH", password} && user.is_on() &&
-         !user.MayEnter(password) && local.MayEnter(password);
+         ContradictsRequirepass(services.config, user) && local.MayEnter(services.config.requirepass);
 }
 
 LocalSettings::Role LocalSettings::role() const {
@@ -89,9 +95,11 @@ Error LocalSettings::Check(const shared::State& state, const shared::Change& cha
       return error;
   }
   if (services_.bus->core().nodes().size() == 1) return {};
-  if (!MayLogIn(change) && MayLogIn({}))
+  if (!MayLogIn(change) && MayLogIn({})) {
+    if (config::HasSupervisor()) return "ERR change the password of the default user with CONFIG SET requirepass";
     return "ERR after this change the nodes could not log in to each other. See masteruser, masterauth and "
            "protected-mode";
+  }
   // A node that is behind gets the state and a change in one request.
   const auto limit = static_cast<size_t>(ConfigAfter(change).client_query_buffer_limit);
   const bool adds = std::ranges::any_of(change.bodies, [](const auto& entry) { return entry.second.has_value(); });
@@ -128,6 +136,8 @@ bool LocalSettings::MayLogIn(const shared::Change& change) const {
   const std::string& own_ip = services_.bus->core().me().endpoint.ip;
   const bool is_local = own_ip.starts_with("127.") || own_ip == "::1";
   if (!default_user || (config.protected_mode && default_user->has_no_password() && !is_local)) return false;
+  // These nodes have a login of their own. But one that restarts would take such rules for outdated ones.
+  if (config::HasSupervisor()) return !ContradictsRequirepass(config, *default_user);
 
   const PeerClient::Command login = PeerClient::LoginOf(config);
   const std::optional<acl::User> named = find_user(login.size() == 3 ? std::string_view(login[1]) : kDefaultUser);

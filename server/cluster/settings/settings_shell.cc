@@ -15,6 +15,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
 #include "server/config/options.h"
+#include "server/config/supervision.h"
 #include "server/durability/durability.h"
 #include "server/records/log.h"
 #include "server/threads/small_files.h"
@@ -283,11 +284,13 @@ Error SettingsShell::Apply(const shared::State& /*state*/) {
   Error error = local_.Apply(*agent_, is_late, changed);
   retry_ms_ = error ? loop_.now().mono_ms() + kApplyRetryMs : 0;
   EndOutdatedClients(services_, changed, caller_);
-  // These clients may have logged in with a password that was revoked before. A new node has never had that password.
+  // These clients may have logged in with a password that was revoked before. A new node has never had that password,
+  // unless it could join without the current one.
+  const bool may_have_old_password = was_member_ || agent_->caught_up() || config::HasSupervisor();
   std::vector<Session*> doubtful;
   for (const auto& [id, session] : services_.clients.all())
-    if (is_late && (was_member_ || agent_->caught_up()) && changed.contains(session->user) &&
-        session->kind == SessionKind::kNormal && session != caller_ && session->link != nullptr)
+    if (is_late && may_have_old_password && changed.contains(session->user) && session->kind == SessionKind::kNormal &&
+        session != caller_ && session->link != nullptr)
       doubtful.push_back(session);
   for (Session* session : doubtful) session->link->CloseNow("its user has changed while this node was out of reach");
 

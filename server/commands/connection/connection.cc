@@ -8,6 +8,7 @@
 #include "server/clients/client_info.h"
 #include "server/clients/clients.h"
 #include "server/clients/monitors.h"
+#include "server/clients/port_switch.h"
 #include "server/clients/pubsub.h"
 #include "server/clients/watches.h"
 #include "server/cluster/cluster_shell.h"
@@ -16,6 +17,8 @@
 #include "server/commands/data.h"
 #include "server/commands/table.h"
 #include "server/config/config.h"
+#include "server/config/password_hash.h"
+#include "server/config/supervision.h"
 #include "server/execution/permissions.h"
 #include "server/execution/tracking.h"
 #include "server/replication/replication.h"
@@ -26,6 +29,12 @@ namespace {
 using protocol::ArgReader;
 
 constexpr std::string_view kWrongPass = "WRONGPASS invalid username-password pair or user is disabled.";
+
+// proxy-port forwards requests under the user's name, which this login lacks. Hashes hide the time of the comparison.
+bool IsSupervisorLogin(const Session& session, std::string_view user, std::string_view password) {
+  return user == config::kSupervisorUser && config::HasSupervisor() && !session.sees_one_server() &&
+         config::PasswordHash(std::string(password)) == config::PasswordHash(std::string(config::SupervisorPassword()));
+}
 
 void Auth(CommandContext& ctx) {
   for (size_t i = 1; i < ctx.argv.size(); ++i) ctx.HideArgument(i);
@@ -38,6 +47,11 @@ void Auth(CommandContext& ctx) {
     ctx.session.user = acl::User::Unjudged();
     return ctx.reply.Ok();
   }
+  if (named && IsSupervisorLogin(ctx.session, ctx.argv[1], ctx.argv[2])) {
+    ctx.session.authenticated = true;
+    ctx.session.user = acl::User::Unjudged();
+    return ctx.reply.Ok();
+  }
   if (!named && ctx.services.users.default_user()->has_no_password())
     return ctx.reply.Error(
         "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
@@ -45,6 +59,17 @@ void Auth(CommandContext& ctx) {
   if (!ctx.services.permissions.LogIn(ctx.session, named ? ctx.argv[1] : "default", ctx.argv.back(), ctx.argv[0]))
     return ctx.reply.Error(kWrongPass);
   ctx.reply.Ok();
+}
+
+// docs/internals/proxy.md describes how the tools reach the nodes with this.
+void OfferDataPort(CommandContext& ctx, std::string_view wanted) {
+  const int64_t port = ctx.session.tls ? ctx.config.tls_port : ctx.config.port;
+  auto* link = config::HasSupervisor() ? dynamic_cast<PortSwitch*>(ctx.session.link) : nullptr;
+  ctx.reply.Array(3);
+  ctx.reply.Integer(port);
+  ctx.reply.Integer(link != nullptr ? 1 : 0);
+  ctx.reply.Bulk(ctx.session.peer);
+  if (link != nullptr && protocol::ParseInt64(wanted) == port) link->SwitchToDataPort();
 }
 
 void Hello(CommandContext& ctx) {
@@ -57,7 +82,7 @@ void Hello(CommandContext& ctx) {
     if (version < 2 || version > 3) return ctx.reply.Error("NOPROTO unsupported protocol version");
   }
   std::optional<std::pair<std::string_view, std::string_view>> credentials;
-  std::optional<std::string_view> name;
+  std::optional<std::string_view> name, data_port;
   ArgReader args(ctx.argv, 2);
   while (args.HasNext()) {
     if (args.Check("AUTH", 2)) {
@@ -66,6 +91,8 @@ void Hello(CommandContext& ctx) {
     } else if (args.Check("SETNAME", 1)) {
       name = args.Next();
       if (!IsValidClientText(*name)) return ctx.reply.Error(kBadClientName);
+    } else if (ctx.session.via_proxy_port && args.Check("DATAPORT", 1)) {
+      data_port = args.Next();
     } else {
       return ctx.reply.Error(fmt::format("ERR Syntax error in HELLO option '{}'", args.Peek()));
     }
@@ -76,6 +103,7 @@ void Hello(CommandContext& ctx) {
     return ctx.reply.Error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> "
         "<pass> option can be used to authenticate the client and select the RESP protocol version at the same time");
+  if (data_port) return OfferDataPort(ctx, *data_port);
   if (name) ctx.session.name = *name;
   if (version != 0) ctx.reply.set_version(static_cast<int>(version));
 

@@ -10,18 +10,20 @@
 
 #include "cluster/base/text.h"
 #include "persistence/files/atomic_file.h"
+#include "server/base/clock.h"
 #include "server/base/random.h"
 #include "server/cluster/settings/entries.h"
 #include "server/config/text_file.h"
 #include "server/config/volumes.h"
 #include "server/tools/backup/backup_directory.h"
+#include "server/tools/supervisor/port_claim.h"
 
 namespace tessera::tools::supervisor {
 namespace {
 
 using persistence::JoinPath;
 
-constexpr std::string_view kRemovedNode = "removed-node";
+constexpr std::string_view kRemovedNode = "removed-node", kRunLockFile = "run.lock", kRunPortFile = "run.port";
 
 }  // namespace
 
@@ -35,12 +37,26 @@ Error ClusterDirectory::Open() {
   std::filesystem::create_directories(path_, failure);
   if (failure) return fmt::format("cannot create {}: {}", path_, failure.message());
   if (Error error = RefuseOtherData()) return error;
-  auto lock = files_.Lock(JoinPath(path_, "run.lock"));
+  auto lock = files_.Lock(JoinPath(path_, kRunLockFile));
   if (!lock.ok() && lock.status().code() == EWOULDBLOCK) return "another cluster is running from " + path_;
   if (!lock.ok()) return lock.status().text();
   lock_ = std::move(*lock);
   if (std::filesystem::exists(SecretPath(), failure)) return DeleteRemovedNode();
   return ReplaceFile(files_, SecretPath(), RandomId(), persistence::OpenMode::kCreateSecret).text();
+}
+
+Error ClusterDirectory::SavePort(int port) {
+  const std::string path = JoinPath(path_, kRunPortFile), text = std::to_string(port);
+  if (config::ReadFile(path) == text) return {};  // a full disk must not prevent a restart
+  return ReplaceFile(files_, path, text).text();
+}
+
+// Without the claim, the cluster may be in a container, and the port may lead to another server from here.
+int ClusterDirectory::PortIfRunning() {
+  uint16_t port = 0;
+  const std::string text = config::ReadFile(JoinPath(path_, kRunPortFile)).value_or("");
+  if (!cluster::ParseNumber(text, port) || !PortClaim::IsTaken(port)) return 0;
+  return files_.Lock(JoinPath(path_, kRunLockFile)).status().code() == EWOULDBLOCK ? port : 0;
 }
 
 Error ClusterDirectory::RefuseOtherData() const {
@@ -76,6 +92,19 @@ Error ClusterDirectory::RemoveNode(int number) {
   if (Error error = files_.Rename(NodePath(number), JoinPath(path_, kRemovedNode)).text()) return error;
   if (Error error = files_.SyncDirectory(path_).text()) return error;
   return DeleteRemovedNode();
+}
+
+Error ClusterDirectory::SetAside(int number, std::initializer_list<std::string_view> names, std::string& place) {
+  const std::string node = NodePath(number), aside = JoinPath(node, "damaged-" + BackupTimeOf(UnixUs() / 1000));
+  for (const std::string_view name : names) {
+    const std::string path = JoinPath(node, name);
+    std::error_code ignored;
+    if (!std::filesystem::is_regular_file(path, ignored) && NamesIn(path).empty()) continue;
+    if (Error error = MakePrivateDirectory(aside)) return error;
+    if (Error error = files_.Rename(path, JoinPath(aside, name)).text()) return error;
+    place = aside;
+  }
+  return files_.SyncDirectory(node).text();
 }
 
 // syncfs would also wait for the files of other programs.

@@ -1,12 +1,15 @@
 // The data directory of `run`.
 //
 //   run.lock                   locked while a supervisor runs
+//   run.port                   the shared port, for the tools
 //   run.secret                 the join secret; it also shows that `run` has made the nodes' directories
 //   node-N/                    the files of a node
 //   node-N/memory-divisor      see memory_shares.h
+//   node-N/damaged-TIME/       the data files that a replica could not load
 //   removed-node/              the files of a node that has left, until they are deleted
 #pragma once
 
+#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <set>
@@ -29,12 +32,18 @@ class ClusterDirectory {
   // Creates and locks it. A directory with other data is refused.
   Error Open();
 
+  Error SavePort(int port);
+  // The shared port of the cluster that is running from here, or 0. It needs no Open.
+  int PortIfRunning();
+
   std::string SecretPath() const;
   std::string NodePath(int number) const;
   std::set<int> NodeNumbers() const;
   Error AddNode(int number);
   // After a crash, either all files of the node remain or none.
   Error RemoveNode(int number);
+  // Moves these files and directories of the node into a new directory. `place` is empty if there were none.
+  Error SetAside(int number, std::initializer_list<std::string_view> names, std::string& place);
 
   std::string ReadNodeFile(int number, std::string_view name) const;  // empty if it is missing
   Error WriteNodeFile(int number, std::string_view name, std::string_view text);

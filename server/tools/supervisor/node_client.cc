@@ -5,6 +5,8 @@
 
 #include <filesystem>
 
+#include "server/config/supervision.h"
+
 namespace tessera::tools::supervisor {
 
 Error NodeClient::Call(int number, std::initializer_list<std::string_view> command, Reply* reply) {
@@ -43,20 +45,14 @@ Error NodeClient::PrepareTls(Connector& connector) const {
   return fmt::format("cannot load {} or its key: {}", certificate.string(), TakeTlsError());
 }
 
-// The default user comes first, because the nodes' own user often has few permissions.
 Error NodeClient::Connect(int number) {
   constexpr int kCallTimeoutS = 2;
   const Address address = {kLoopback, static_cast<uint16_t>(setup_.PortOf(number))};
   Connector connector;
   if (setup_.uses_tls())
     if (Error error = PrepareTls(connector)) return error;
-  connector.options.password = directory_.SharedOption("requirepass").value_or("");
-  if (connector.options.password.empty()) connector.options.password = setup_.config.requirepass;
-  const Reply reply = connections_.try_emplace(number, connector, address, kCallTimeoutS).first->second.Call({"PING"});
-  if (!reply.IsError() || IsConnectionFailure(reply) || IsTemporary(reply)) return {};
-  connections_.erase(number);
-  connector.options.user = directory_.SharedOption("masteruser").value_or(setup_.config.masteruser);
-  connector.options.password = directory_.SharedOption("masterauth").value_or(setup_.config.masterauth);
+  connector.options.user = config::kSupervisorUser;
+  connector.options.password = config::SupervisorPassword();
   connections_.try_emplace(number, connector, address, kCallTimeoutS);
   return {};
 }

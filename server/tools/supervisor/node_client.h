@@ -1,4 +1,4 @@
-// The supervisor's connections to its nodes. It logs in with the passwords and certificates of the server options.
+// The supervisor's connections to its nodes. It logs in as they do (config/supervision.h).
 #pragma once
 
 #include <map>

@@ -14,6 +14,8 @@ namespace {
 
 constexpr int kRestartDelaysS[] = {0, 1, 2, 4, 8, 16, 30};
 constexpr int kStableAfterS = 60;
+// The exit code is the same for all failures of a start.
+constexpr std::string_view kLoadFailureLine = "Fatal error loading the DB";
 
 // A line in JSON or logfmt keeps its format.
 std::string WithNodeName(std::string_view name, std::string_view line) {
@@ -26,6 +28,7 @@ std::string WithNodeName(std::string_view name, std::string_view line) {
 
 Error NodeProcess::Start(std::vector<std::string> command) {
   CloseLog();
+  has_failed_to_load_ = false;
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return fmt::format("cannot start {}: {}", name_, std::strerror(errno));
   log_fd_ = ends[0];
@@ -67,6 +70,7 @@ void NodeProcess::CopyLog() {
 void NodeProcess::PrintLine(std::string_view line) {
   if (line.empty()) return;
   last_line_ = line;
+  has_failed_to_load_ |= line.find(kLoadFailureLine) != line.npos;
   const std::string text = WithNodeName(name_, line);
   std::fwrite(text.data(), 1, text.size(), stdout);
   std::fflush(stdout);

@@ -18,6 +18,7 @@ class NodeProcess {
   const ChildProcess& child() const { return child_; }
   int log_fd() const { return log_fd_; }  // -1 if there is nothing to read
   const std::string& last_log_line() const { return last_line_; }
+  bool has_failed_to_load() const { return has_failed_to_load_; }  // since its last start
 
   Error Start(std::vector<std::string> command);
   // Copies the new lines of the log. Returns the exit code once, when the process has ended.
@@ -39,6 +40,7 @@ class NodeProcess {
   std::string unfinished_line_, last_line_;
   Deadline next_start_{0}, stable_from_{0};
   int exits_in_a_row_ = 0;
+  bool has_failed_to_load_ = false;
 };
 
 using NodeProcesses = std::map<int, NodeProcess>;  // by node number

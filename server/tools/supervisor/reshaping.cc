@@ -19,8 +19,9 @@ Error Reshaping::Advance() {
   return memory_.Finish();
 }
 
-// A node that refuses the supervisor's login must not keep the others from starting.
+// A node that does not reply, or a damaged replica, must not keep the others from starting.
 bool Reshaping::HasLoaded(int number) {
+  if (nodes_.at(number).has_failed_to_load()) return true;
   if (!nodes_.at(number).child().is_running()) return false;
   Reply info;
   if (client_.Call(number, {"INFO", "persistence"}, &info)) return silence_.passed();

@@ -7,11 +7,15 @@
 #include <algorithm>
 #include <csignal>
 
+#include "server/base/random.h"
+#include "server/config/supervision.h"
 #include "server/records/log.h"
 #include "server/status/units.h"
 #include "server/tools/supervisor/node_command.h"
 #include "server/tools/supervisor/persistence_check.h"
 #include "server/tools/supervisor/port_check.h"
+#include "server/tools/supervisor/port_claim.h"
+#include "server/tools/supervisor/replica_repair.h"
 #include "server/tools/supervisor/reshaping.h"
 
 namespace tessera::tools::supervisor {
@@ -55,11 +59,15 @@ class Supervisor {
 
  private:
   Error Prepare() {
+    std::signal(SIGHUP, SIG_IGN);  // as a server does
+    setenv(config::kSupervisorPasswordVariable, RandomId().c_str(), 1);
     if (Error error = directory_.Open()) return error;
     if (Error error = CheckPersistence(setup_, directory_)) return error;
     std::set<int> numbers = directory_.NodeNumbers();
     for (int number = 1; number <= setup_.shape.nodes(); ++number) numbers.insert(number);
     if (Error error = CheckPorts(setup_, *numbers.rbegin())) return error;
+    if (Error error = port_claim_.Take(setup_.shared_port)) return error;
+    if (Error error = directory_.SavePort(setup_.shared_port)) return error;
     for (const int number : numbers) {
       if (Error error = directory_.AddNode(number)) return error;
       nodes_.try_emplace(number, NameOfNode(number));
@@ -92,8 +100,8 @@ class Supervisor {
   Error KeepRunning(int number, NodeProcess& node) {
     if (const std::optional<int> code = node.Poll()) {
       const int delay_s = node.ScheduleRestart();
-      if (code == kRefusedToStart && (reshaping_ || node.exits_in_a_row() >= kStartAttempts))
-        return fmt::format("{} cannot start. Its log ends with: {}", node.name(), node.last_log_line());
+      if (code == kRefusedToStart)
+        if (Error error = OnRefusedStart(number, node)) return error;
       log::Warning("{} has exited with status {}. Restarting it in {} s", node.name(), *code, delay_s);
       if (code == 128 + SIGKILL && node.exits_in_a_row() > 1 && reshaping_ && reshaping_->loads_in_order()) {
         log::Warning("Restarting the other nodes too, so that {} has the memory to load its data", node.name());
@@ -102,6 +110,16 @@ class Supervisor {
     }
     if (!node.IsDueToStart() || (reshaping_ && !reshaping_->MayStart(number))) return {};
     return node.Start(NodeCommand(setup_, directory_, number, memory_.Of(number)));
+  }
+
+  Error OnRefusedStart(int number, const NodeProcess& node) {
+    const std::optional<int> primary = SavedPrimaryOf(setup_, directory_, number);
+    if (!primary && (reshaping_ || node.exits_in_a_row() >= kStartAttempts))
+      return fmt::format("{} cannot start. Its log ends with: {}", node.name(), node.last_log_line());
+    if (primary && node.has_failed_to_load())
+      if (const Error error = RepairReplica(setup_, directory_, number, *primary))
+        log::Warning("The files of {} stay in place for now: {}", node.name(), error.text());
+    return {};
   }
 
   void Reshape() {
@@ -153,6 +171,7 @@ class Supervisor {
 
   const Setup& setup_;
   const StopRequests stop_requests_;
+  const PortClaim port_claim_;
   ClusterDirectory directory_;
   MemoryShares memory_;
   NodeProcesses nodes_;
