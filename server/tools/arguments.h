@@ -10,6 +10,7 @@
 
 #include "protocol/error.h"
 #include "server/status/replies.h"
+#include "server/tools/backup/retention.h"
 #include "server/tools/supervisor/run_arguments.h"
 
 namespace tessera::tools {
@@ -91,7 +92,7 @@ struct Arguments {
   int interval_s = 2;
 
   // ---- backup and restore
-  int keep = 0;  // 0: the directory is the backup itself
+  Retention keep;
   bool only_check = false, accept_risks = false, accept_new_source = false;
   bool with_settings = false, without_settings = false;
   int64_t snapshot_every_ms = 6 * 3'600'000, retention_ms = 72 * 3'600'000;

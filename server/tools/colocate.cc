@@ -13,6 +13,7 @@
 #include "server/status/units.h"
 #include "server/tools/cli/shared_options.h"
 #include "server/tools/deployment/endpoint.h"
+#include "server/tools/deployment/proxy_port.h"
 #include "server/tools/status.h"
 
 namespace tessera::tools {
@@ -107,6 +108,7 @@ Exit RunColocate(Arguments& arguments, Report& report) {
   if (Error error = TakeNodeOperand(arguments, OtherOperands::kNone)) return UsageError(error);
   Connector connector;
   if (Exit exit = PrepareNode(arguments, connector); exit.code != 0) return exit;
+  if (Error error = LookBehindProxyPort(connector, arguments.node.location)) return error;
   return Colocate(arguments, connector, report);
 }
 

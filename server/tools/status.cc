@@ -11,6 +11,7 @@
 #include "server/status/overview.h"
 #include "server/tools/cli/shared_options.h"
 #include "server/tools/deployment/endpoint.h"
+#include "server/tools/deployment/proxy_port.h"
 #include "server/tools/local/commands.h"
 #include "server/tools/local/local_node.h"
 #include "server/tools/progress.h"
@@ -108,26 +109,27 @@ void SetStatusFields(const status::Survey& survey, const status::Overview& overv
                                      {"replicas_per_shard", plan->replicas_per_shard}}));
 }
 
-void AddFindingsBehindProxyPort(const Connector& connector, const Address& proxy_port, status::Overview& overview) {
-  Location location;
-  location.addresses = {proxy_port};
-  if (LookBehindProxyPort(connector, location))
+void AddFindingsBehindProxyPort(Connector& connector, const Address& proxy_port, status::Overview& overview) {
+  if (LookBehindProxyPort(connector, {.addresses = {proxy_port}}))
     return Progress().Note("Findings are left out, because they need a data port");
-  Connection node(connector, location.addresses.front());
+  Connection node(connector, connector.data_port.value_or(proxy_port));
   status::Survey survey;
   if (TakeSurvey(connector, node, survey).IsError()) return;
   overview.SetFindings(status::FindCauses(survey));
   overview.advice = status::Assess(survey).advice;
 }
 
-Exit ShowStatus(const Connector& connector, const Address& address, Report& report) {
+Exit ShowStatus(Connector& connector, const Address& address, Report& report) {
   Connection first(connector, address);
   status::Survey survey;
   if (const Reply reply = TakeSurvey(connector, first, survey); reply.IsError())
     return {status::IsClientLimit(reply) ? kExitFailed : kExitUnreachable, first.Describe(reply)};
   status::Overview overview = status::Assess(survey);
-  if (survey.members.size() == 1 && survey.members[0].report.is_proxy_port)
+  if (survey.members.size() == 1 && survey.members[0].report.is_proxy_port && !connector.data_port) {
+    LookBehindSharedPort(connector, {.addresses = {address}});
+    if (connector.data_port) return ShowStatus(connector, *connector.data_port, report);
     AddFindingsBehindProxyPort(connector, address, overview);
+  }
   report.Text(status::RenderText(overview));
   SetStatusFields(survey, overview, report);
   return {overview.severity == status::Severity::kProblem ? kExitFailed : 0, {}};
@@ -160,7 +162,8 @@ Exit ShowLocalStatus(const Arguments& arguments, Report& report) {
     return {kExitUnreachable, {}};
   }
   const LocalNode& first = serving.front();
-  const Exit overview = ShowStatus({arguments.node.connection}, first.address(), report);
+  Connector connector = {arguments.node.connection};
+  const Exit overview = ShowStatus(connector, first.address(), report);
   if (!first.IsInGroup()) report.Text(first.Call({"CLUSTER", "NODES"}).text);
   const bool is_ok =
       first.IsInGroup() ? SettledPrimaryOf(nodes) != nullptr : first.ClusterInfo().Text("cluster_state") == "ok";
@@ -174,6 +177,7 @@ OptionList StatusOptions(Arguments& arguments) {
 
 Exit RunStatus(Arguments& arguments, Report& report) {
   if (Error error = TakeNodeOperand(arguments, OtherOperands::kNone)) return UsageError(error);
+  if (arguments.name.empty()) arguments.name.port = SupervisedPort(arguments.local);
   if (arguments.name.empty()) return ShowLocalStatus(arguments, report);
   Connector connector;
   if (Exit exit = PrepareNode(arguments, connector); exit.code != 0) return exit;

@@ -1,5 +1,5 @@
 // How SIGINT and SIGTERM end a command. They need handlers, because the first process of a container ignores a signal
-// without one. No command has to clean up: each can be repeated after any kind of end.
+// without one. Each command can be repeated after any kind of end. clean_up.h deletes temporary files.
 #pragma once
 
 namespace tessera::tools {

@@ -62,7 +62,9 @@ class Backup {
       PauseBeforeRetry();
     }
     if (arguments_.with_settings) files_.push_back(settings);
-    return directory_.Commit(files_, {OneLine(source_), series, endpoint_.identity().Encode()});
+    uint64_t keys = 0;
+    for (const WrittenFile& file : files_) keys += file.keys;
+    return directory_.Commit(files_, {OneLine(source_), series, endpoint_.identity().Encode(), keys});
   }
 
   Error Conclude(Report& report, const Error& of_pruning) const {
@@ -245,7 +247,7 @@ class Backup {
 
 // Refuses the series of another deployment, and keeps `backup` from deleting single backups of others.
 Error CheckSeries(const BackupJob& job, const Ownership& ownership, auto& backup) {
-  if (job.arguments.keep == 0) return {};
+  if (!job.arguments.keep.is_series()) return {};
   Primaries source;
   if (Error error = job.source.FindAll(source)) return error;
   if (Error error = ownership.Check(job, job.source.identity())) return error;
@@ -282,7 +284,7 @@ Error BackUpIntoStore(const BackupJob& job) {
   Progress progress;
   StagingDirectory staging;
   if (Error error = staging.OpenTemporary()) return error;
-  NewBackup directory(staging.path(), 0);
+  NewBackup directory(staging.path(), {});
   if (Error error = directory.Lock()) return error;
   if (Error error = directory.Open(progress)) return error;
   if (Error error = remote.Begin(progress)) return error;

@@ -12,6 +12,7 @@
 #include <ctime>
 #include <filesystem>
 
+#include "cluster/base/text.h"
 #include "persistence/files/atomic_file.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/base/one_line.h"
@@ -25,7 +26,7 @@ using persistence::JoinPath;
 using persistence::PosixFileSystem;
 
 constexpr std::string_view kManifestHead = "# Tessera backup, format 1";
-constexpr std::string_view kShardPrefix = "tessera-shard-", kTakenPrefix = "# taken ";
+constexpr std::string_view kShardPrefix = "tessera-shard-", kTakenPrefix = "# taken ", kKeysPrefix = "# keys ";
 constexpr std::string_view kSeriesPrefix = "# series ", kIdentityPrefix = "# deployment ", kFromInfix = " from ";
 
 std::string ManifestEnd(size_t files) { return fmt::format("# end of {} files", files); }
@@ -94,11 +95,6 @@ Error MakePrivateDirectory(const std::string& path) {
   return persistence::Status::FromErrno(errno, "create", path).text();
 }
 
-std::vector<std::string> SurplusBackups(std::vector<std::string> older, int keep) {
-  older.resize(older.size() - std::min(older.size(), static_cast<size_t>(keep) - 1));
-  return older;
-}
-
 Error HoldsBackupAlready(std::string_view place) {
   return fmt::format("{} holds a backup already. Use a new directory; with --keep N, it can hold several", place);
 }
@@ -134,6 +130,8 @@ Origin OriginOfBackup(const std::string& directory) {
       origin.description = line.substr(from + kFromInfix.size());
     if (line.starts_with(kSeriesPrefix)) origin.series = line.substr(kSeriesPrefix.size());
     if (line.starts_with(kIdentityPrefix)) origin.identity = line.substr(kIdentityPrefix.size());
+    if (uint64_t keys = 0; line.starts_with(kKeysPrefix) && cluster::ParseNumber(line.substr(kKeysPrefix.size()), keys))
+      origin.keys = keys;
   }
   return origin;
 }
@@ -182,7 +180,8 @@ Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files
 }
 
 NewBackup::~NewBackup() {
-  if (!committed_ && !path_.empty()) static_cast<void>(keep_ > 0 ? RemoveBackup(path_) : RemoveBackupFiles(path_));
+  if (!committed_ && !path_.empty())
+    static_cast<void>(keep_.is_series() ? RemoveBackup(path_) : RemoveBackupFiles(path_));
   if (lock_ >= 0) close(lock_);
 }
 
@@ -204,10 +203,10 @@ Error NewBackup::Open(Progress& progress) {
   assert(lock_ >= 0);
   for (const std::string& path : Interrupted()) {
     progress.Note("Deleting the interrupted backup " + path);
-    if (Error error = keep_ > 0 ? RemoveBackup(path) : RemoveBackupFiles(path)) return error;
+    if (Error error = keep_.is_series() ? RemoveBackup(path) : RemoveBackupFiles(path)) return error;
   }
   time_ = UtcNow();
-  if (keep_ == 0) {
+  if (!keep_.is_series()) {
     path_ = given_;
   } else if (Error error = OpenInSeries()) {
     return error;
@@ -217,7 +216,7 @@ Error NewBackup::Open(Progress& progress) {
 
 Error NewBackup::Check() const {
   if (IsCompleteBackup(given_)) return HoldsBackupAlready(given_);
-  if (keep_ > 0) return {};
+  if (keep_.is_series()) return {};
   for (const std::string& name : NamesIn(given_)) {
     const bool is_left_over = IsInterrupted(given_) && (IsOwnFile(name) || name == kIncomplete);
     if (!is_left_over && name != "lost+found" && name != ".DS_Store") return IsNotEmpty(given_, name);
@@ -226,8 +225,9 @@ Error NewBackup::Check() const {
 }
 
 std::vector<std::string> NewBackup::Interrupted() const {
-  std::vector<std::string> paths = keep_ > 0 ? BackupsIn(given_) : std::vector{given_};
-  std::erase_if(paths, [this](const std::string& path) { return !IsInterrupted(path) || (keep_ > 0 && IsLink(path)); });
+  std::vector<std::string> paths = keep_.is_series() ? BackupsIn(given_) : std::vector{given_};
+  std::erase_if(
+      paths, [this](const std::string& path) { return !IsInterrupted(path) || (keep_.is_series() && IsLink(path)); });
   return paths;
 }
 
@@ -243,6 +243,7 @@ std::string NewBackup::NextFile() { return JoinPath(path_, fmt::format("{}{}.rdb
 Error NewBackup::Commit(std::span<const WrittenFile> files, const Origin& origin) {
   std::string text = fmt::format("{}\n{}{}{}{}\n", kManifestHead, kTakenPrefix, time_, kFromInfix, origin.description);
   text += fmt::format("{}{}\n{}{}\n", kSeriesPrefix, origin.series, kIdentityPrefix, origin.identity);
+  if (origin.keys) text += fmt::format("{}{}\n", kKeysPrefix, *origin.keys);
   for (const WrittenFile& file : files)
     text += fmt::format("{}  {}\n", file.sha256, std::filesystem::path(file.path).filename().string());
   text += ManifestEnd(files.size()) + "\n";
@@ -250,20 +251,20 @@ Error NewBackup::Commit(std::span<const WrittenFile> files, const Origin& origin
   persistence::Status status = file_system.SyncDirectory(path_);
   if (status.ok())
     status = ReplaceFile(file_system, JoinPath(path_, kManifest), text, persistence::OpenMode::kCreateSecret);
-  if (status.ok() && keep_ > 0) status = file_system.SyncDirectory(given_);
+  if (status.ok() && keep_.is_series()) status = file_system.SyncDirectory(given_);
   committed_ = status.ok();
   if (committed_) unlink(JoinPath(path_, kIncomplete).c_str());
   return status.text();
 }
 
 std::vector<std::string> NewBackup::Surplus() const {
-  if (keep_ == 0) return {};
+  if (!keep_.is_series()) return {};
   // This backup stays even if the clock was set back.
   std::vector<std::string> older = CompleteBackupsIn(given_);
   std::erase_if(older, [this](const std::string& path) {
     return path == path_ || IsLink(path) || spared_.contains(std::filesystem::path(path).filename().string());
   });
-  return SurplusBackups(std::move(older), keep_);
+  return keep_.Surplus(older, SeriesName(time_.empty() ? UtcNow() : time_));
 }
 
 Error NewBackup::Prune(Progress& progress) const {

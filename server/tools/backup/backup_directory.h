@@ -4,6 +4,7 @@
 //   # taken 2026-01-31T04:00:00Z from a cluster of 3 shards (node 10.0.0.1:7001)
 //   # series ID                           the same in all backups that one deployment adds to a series
 //   # deployment IDENTITY                 see deployment/identity.h
+//   # keys 1000
 //   SHA-256  tessera-shard-1.rdb          one line per file, which `sha256sum --check` accepts
 //   # end of 3 files
 //
@@ -12,6 +13,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -21,6 +23,7 @@
 
 #include "protocol/error.h"
 #include "server/tools/backup/rdb_file.h"
+#include "server/tools/backup/retention.h"
 #include "server/tools/progress.h"
 
 namespace tessera::tools {
@@ -32,6 +35,7 @@ inline constexpr std::string_view kSettingsFile = "tessera-settings";
 // From the comments of a MANIFEST. Before 0.4.0, it has only the description.
 struct Origin {
   std::string description, series, identity;
+  std::optional<uint64_t> keys = {};  // earlier releases have not recorded it
 };
 Origin OriginOfBackup(const std::string& directory);
 
@@ -49,8 +53,6 @@ std::vector<std::string> NamesIn(const std::string& directory);
 bool IsShardFile(std::string_view name);
 // Matches the files that a backup writes, but not files derived from them, such as compressed copies.
 bool IsOwnFile(std::string_view name);
-// Those of the older backups, oldest first, that a series no longer keeps once it has a new one.
-std::vector<std::string> SurplusBackups(std::vector<std::string> older, int keep);
 // The refusals of a place for a new backup.
 Error HoldsBackupAlready(std::string_view place);
 Error IsNotEmpty(std::string_view place, std::string_view file);
@@ -62,8 +64,7 @@ Error ReadManifest(const std::string& directory, std::vector<WrittenFile>& files
 // A backup that is being written. Without Commit, the destructor removes its files.
 class NewBackup {
  public:
-  // `keep` is the length of the series in `directory`, or 0 if that is the backup itself.
-  NewBackup(std::string directory, int keep) : given_(std::move(directory)), keep_(keep) {}
+  NewBackup(std::string directory, Retention keep) : given_(std::move(directory)), keep_(keep) {}
   ~NewBackup();
   NewBackup(const NewBackup&) = delete;
 
@@ -81,14 +82,14 @@ class NewBackup {
   const std::string& path() const { return path_; }
   std::string NextFile();
   Error Commit(std::span<const WrittenFile> files, const Origin& origin);
-  // After Commit: deletes the oldest backups of a series.
+  // After Commit: deletes the backups that the series no longer keeps.
   Error Prune(Progress& progress) const;
 
  private:
   Error OpenInSeries();
 
   const std::string given_;
-  const int keep_;
+  const Retention keep_;
   std::set<std::string> spared_;
   int lock_ = -1;
   std::string path_;  // empty until it is this backup's

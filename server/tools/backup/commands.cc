@@ -7,7 +7,9 @@
 
 #include "server/tools/backup/backup.h"
 #include "server/tools/backup/backup_directory.h"
+#include "server/tools/clean_up.h"
 #include "server/tools/cli/shared_options.h"
+#include "server/tools/deployment/proxy_port.h"
 #include "server/tools/feed/metrics.h"
 #include "server/tools/history/history.h"
 #include "server/tools/history/times.h"
@@ -23,8 +25,11 @@ constexpr const char* kBackupHeading = "Backups, in a directory or an object sto
 
 OptionList BackupOptions(Arguments& arguments) {
   const OptionList own = {
-      NumberOption("--keep", arguments.keep, 1, INT_MAX,
+      NumberOption("--keep", arguments.keep.last, 1, INT_MAX,
                    "Write into a new directory within PLACE, and keep the newest N backups"),
+      NumberOption("--keep-daily", arguments.keep.daily, 1, INT_MAX, "Likewise, and keep the last backup of N days"),
+      NumberOption("--keep-weekly", arguments.keep.weekly, 1, INT_MAX, "The same for N weeks"),
+      NumberOption("--keep-monthly", arguments.keep.monthly, 1, INT_MAX, "The same for N months"),
       FlagOption("--with-settings", arguments.with_settings,
                  "Also back up the shared users and options, with their secrets"),
       FlagOption("--follow", arguments.follow, "Keep writing snapshots and all changes, for restore --until"),
@@ -58,7 +63,7 @@ OptionList RestoreOptions(Arguments& arguments) {
   return Joined({own, FilterOptions(arguments.filter), NodeOptions(arguments)});
 }
 
-// Sets `store` if the operand names an object store.
+// Sets `store` if the operand names an object store, and sees to it that the local copies of its files are deleted.
 Error FindPlace(Arguments& arguments, std::optional<ObjectStore>& store) {
   if (Error error = TakeNodeOperand(arguments, OtherOperands::kPaths)) return error;
   for (const std::string& operand : arguments.operands) {
@@ -72,14 +77,14 @@ Error FindPlace(Arguments& arguments, std::optional<ObjectStore>& store) {
           fmt::format("Warning: {0} has files from an object store. To use them, name it rclone::local:{0}", operand));
     }
   }
-  return {};
+  return store && !arguments.follow ? CleanUpAfterSignal(StagingDirectory::RemoveAbandoned) : Error();
 }
 
 Exit BackUp(Arguments& arguments, Report& report) {
   std::optional<ObjectStore> store;
   if (Error error = FindPlace(arguments, store)) return UsageError(error);
   if (arguments.operands.size() != 1) return UsageError("backup needs one directory");
-  if (arguments.follow && (arguments.keep != 0 || arguments.with_settings))
+  if (arguments.follow && (arguments.keep.is_series() || arguments.with_settings))
     return UsageError("--follow takes neither --keep nor --with-settings. Limit its files with --retention");
   Connector connector;
   if (Exit exit = PrepareNode(arguments, connector); exit.code != 0) return exit;
@@ -99,6 +104,7 @@ Exit RestoreBackup(Arguments& arguments, Report& report) {
     if (Exit exit = PrepareNode(arguments, connector); exit.code != 0) return exit;
   if (arguments.node.database.value_or(0) != 0)
     return UsageError("a restore puts each key into the database that it came from. Remove the database from the URL");
+  if (!arguments.only_check) LookBehindSharedPort(connector, arguments.node.location);
   StagingDirectory staging;
   if (store) {
     // Report a wrong address or password before the long download.
@@ -139,6 +145,7 @@ const CommandDefinition kRestoreCommand = {
     .summary = "Verify a backup or RDB files, and write their data into a deployment",
     .examples =
         "tessera-cluster restore /backups/today -h db -p 6379\n"
+        "tessera-cluster restore s3://backups/shop --check\n"
         "tessera-cluster restore dump.rdb redis://db:6379 --overwrite --dry-run\n"
         "tessera-cluster restore s3://backups/shop redis://db:6379 --until '10 minutes ago'\n"
         "tessera-cluster restore /backups/changes redis://db:6379 --until '2026-03-01 14:02:59'\n",

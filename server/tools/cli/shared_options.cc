@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <system_error>
 #include <utility>
 
@@ -13,6 +15,8 @@
 #include "server/tools/cli/url.h"
 #include "server/tools/local/commands.h"
 #include "server/tools/local/local_node.h"
+#include "server/tools/supervisor/cluster_directory.h"
+#include "server/tools/supervisor/setup.h"
 
 namespace tessera::tools {
 namespace {
@@ -50,6 +54,31 @@ Error CheckConnection(const ConnectionOptions& connection) {
                               !connection.certificate_file.empty() || !connection.server_name.empty();
   if (!has_tls_option || connection.tls) return {};
   return fmt::format("{0}cacert, {0}cert, {0}sni and {0}insecure need {0}tls", prefix);
+}
+
+std::string VariableText(const char* name) {
+  const char* value = std::getenv(name);
+  return value != nullptr ? value : "";
+}
+
+// These variables configure the server in the same container, so their password must not go to another host.
+void TakeLoginOfOwnServer(Side& side) {
+  const auto is_here = [](const Address& node) {
+    return node.host == "127.0.0.1" || node.host == "localhost" || node.host == "::1";
+  };
+  ConnectionOptions& login = side.connection;
+  if (!login.password.empty() || !login.user.empty() || !std::ranges::all_of(side.location.addresses, is_here)) return;
+  login.password = VariableText("TESSERA_PASSWORD");
+  if (const auto file = config::ReadFile(VariableText("TESSERA_PASSWORD_FILE")))
+    login.password = config::SecretIn(*file);
+  if (!login.password.empty()) login.user = VariableText("TESSERA_USER");
+}
+
+bool IsHostAndPort(const std::string& operand) {
+  const Address address = Address::Parse(operand).value_or(Address());
+  std::error_code ignored;
+  return address.port != 0 && !address.host.empty() && operand.find_first_of("/@") == operand.npos &&
+         !std::filesystem::exists(operand, ignored);
 }
 
 }  // namespace
@@ -123,7 +152,7 @@ OptionList LoginOptions(ConnectionOptions& connection) {
 OptionList NodeOptions(Arguments& arguments) {
   const char* help =
       "Any node, as HOST:PORT, redis://USER:PASSWORD@HOST:PORT or redis+sentinel://HOST:PORT/NAME (default: the nodes "
-      "of 'up')";
+      "of 'up' or 'run')";
   return Under("Connection", Joined({NodeNameOptions("-u,--address", arguments.name, help),
                                      LoginOptions(arguments.node.connection),
                                      {TimeoutOption(arguments.node.connection)}}));
@@ -144,15 +173,25 @@ Error PrepareSide(const NodeName& name, Side& side, Connector& connector) {
   const std::string host_and_port =
       fmt::format("{}:{}", name.host.empty() ? "127.0.0.1" : name.host, name.port == 0 ? kDefaultPort : name.port);
   if (Error error = ParseUrl(name.url.empty() ? host_and_port : name.url, side)) return error;
+  TakeLoginOfOwnServer(side);
   if (Error error = CheckConnection(side.connection)) return error;
   connector.options = side.connection;
   return connector.Prepare();
+}
+
+int SupervisedPort(const LocalArguments& local) {
+  const auto port_in = [](const std::string& path) { return supervisor::ClusterDirectory(path).PortIfRunning(); };
+  if (!local.directory.empty()) return port_in(local.directory);
+  const auto is_running = [](const LocalNode& node) { return node.Pid() != 0; };
+  if (std::ranges::any_of(LocalNodesIn(DataDirectoryOf(local)), is_running)) return 0;
+  return port_in(VariableText("TESSERA_IN_IMAGE") == "yes" ? "/data" : supervisor::DefaultDirectory());
 }
 
 Exit PrepareNode(Arguments& arguments, Connector& connector) {
   // A restore would go to the local cluster although the user means another.
   if (arguments.local.port >= 0)
     return UsageError("name the node with --address HOST:PORT or with -p, not with --port");
+  if (arguments.name.empty()) arguments.name.port = SupervisedPort(arguments.local);
   if (arguments.name.empty()) {
     const std::string directory = DataDirectoryOf(arguments.local);
     for (const LocalNode& node : LocalNodesIn(directory))
@@ -171,6 +210,10 @@ Error TakeNodeOperand(Arguments& arguments, OtherOperands others) {
     } else if (!std::exchange(arguments.name.url, operand).empty()) {
       return "name only one node";
     }
+  }
+  if (arguments.name.empty() && arguments.operands.size() > 1 && IsHostAndPort(arguments.operands.back())) {
+    arguments.name.url = arguments.operands.back();
+    arguments.operands.pop_back();
   }
   return {};
 }

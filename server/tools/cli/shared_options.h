@@ -25,9 +25,12 @@ OptionList WithCommonOptions(OptionList options, Arguments& arguments);
 
 // Completes `side` from the name and the environment, and reads the certificates.
 Error PrepareSide(const NodeName& name, Side& side, Connector& connector);
-// The same for `arguments.node`. Without a name, it takes a node that `up` has started.
+// The same for `arguments.node`. Without a name, it takes a node that `up` or `run` has started.
 Exit PrepareNode(Arguments& arguments, Connector& connector);
-// Moves the operand that names the node into `arguments.name`. Beside paths, only a URL with its scheme counts.
+// The port of the cluster that `run` has started here. It is 0 if there is none, or if nodes of `up` are running.
+int SupervisedPort(const LocalArguments& local);
+// Moves the operand that names the node into `arguments.name`. Beside paths, that is a URL with its scheme, or
+// a final HOST:PORT.
 enum class OtherOperands : uint8_t { kNone, kPaths };
 Error TakeNodeOperand(Arguments& arguments, OtherOperands others);
 

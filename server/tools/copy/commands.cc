@@ -7,6 +7,7 @@
 #include "cluster/base/text.h"
 #include "server/tools/cli/shared_options.h"
 #include "server/tools/copy/copy.h"
+#include "server/tools/deployment/proxy_port.h"
 
 namespace tessera::tools {
 namespace {
@@ -96,6 +97,8 @@ Exit RunWithBothSides(Arguments& arguments, Report& report) {
   CopySources sources;
   if (!arguments.abandon)
     if (Error error = PrepareSources(arguments, sources)) return UsageError(error);
+  LookBehindSharedPort(to, arguments.to.location);
+  for (CopySource& source : sources) LookBehindSharedPort(source.connector, source.side.location);
   CopyJob job = {arguments, report, sources, {to, arguments.to.location}};
   for (const CopySource& source : sources)
     if (source.side.database || source.assumes_database_0)

@@ -20,7 +20,7 @@ struct CopySource {
   std::vector<int> DatabasesInto(int target_db) const;
 
   const Side side;
-  const Connector connector;
+  Connector connector;
   Endpoint endpoint{connector, side.location};
   KeyFilter filter;
   std::map<int, int> database_map;  // other databases keep their numbers

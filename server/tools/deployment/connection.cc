@@ -12,12 +12,15 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <set>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/base/one_line.h"
+#include "server/tools/deployment/proxy_port.h"
 
 namespace tessera::tools {
 namespace {
@@ -72,8 +75,14 @@ bool IsConnectionFailure(const Reply& reply) { return reply.IsError() && reply.t
 
 Connection::Connection(const Connector& connector, Address address, int timeout_s, Login login)
     : address_(std::move(address)),
+      dialed_(connector.gateway.value_or(address_)),
       option_prefix_(connector.options.option_prefix),
       password_variable_(connector.options.password_variable) {
+  Open(connector, timeout_s, login);
+  if (connector.gateway) PassGateway(connector, timeout_s);
+}
+
+void Connection::Open(const Connector& connector, int timeout_s, Login login) {
   Connect(std::min(timeout_s, kConnectTimeoutMaxS));
   if (!failed() && connector.tls != nullptr) StartTls(connector);
   if (!failed()) SetTimeout(timeout_s);
@@ -84,6 +93,26 @@ Connection::Connection(const Connector& connector, Address address, int timeout_
     LogIn(options.user, options.password);
 }
 
+// The system gives each connection to a random node, so this connects until the right one answers. The limit on the
+// attempts misses a running node less than once in a billion times.
+void Connection::PassGateway(const Connector& connector, int timeout_s) {
+  constexpr size_t kQuickAttemptsPerNode = 4, kAttemptsPerNode = 24;
+  constexpr std::chrono::milliseconds kRedialPause(10);  // a node that is down must not use up the local ports
+  std::set<uint16_t> nodes = {address_.port};
+  for (size_t attempt = 1;; ++attempt) {
+    const std::optional<DataPortOffer> offer = RequestDataPort(*this, address_.port);
+    if (!offer || !offer->can_switch) return Fail(dialed_.Text() + " no longer leads to the nodes");
+    if (offer->port == address_.port) break;
+    nodes.insert(offer->port);
+    if (attempt >= kAttemptsPerNode * nodes.size()) return Fail("this node does not answer on " + dialed_.Text());
+    if (attempt >= kQuickAttemptsPerNode * nodes.size()) std::this_thread::sleep_for(kRedialPause);
+    tls_.reset();
+    close(std::exchange(fd_, -1));
+    Open(connector, timeout_s, Login::kNode);
+  }
+  if (!connector.options.password.empty()) LogIn(connector.options.user, connector.options.password);
+}
+
 Connection::~Connection() {
   if (fd_ >= 0) close(fd_);
 }
@@ -91,7 +120,7 @@ Connection::~Connection() {
 void Connection::Connect(int timeout_s) {
   addrinfo hints{}, *found = nullptr;
   hints.ai_socktype = SOCK_STREAM;
-  if (const int code = getaddrinfo(address_.host.c_str(), std::to_string(address_.port).c_str(), &hints, &found))
+  if (const int code = getaddrinfo(dialed_.host.c_str(), std::to_string(dialed_.port).c_str(), &hints, &found))
     return Fail(fmt::format("cannot resolve the host name: {}", gai_strerror(code)));
   int error = 0;
   for (const addrinfo* at = found; at != nullptr && fd_ < 0; at = at->ai_next) {
@@ -121,7 +150,7 @@ void Connection::StartTls(const Connector& connector) {
   // Nodes are reached by IP addresses, which their certificates rarely name. So the name is checked only with the
   // system's authorities, from which anybody can get a certificate. The host that the user has given counts too.
   const bool checks_name = options.ca_file.empty() && !options.insecure;
-  const std::string& own_name = options.server_name.empty() ? address_.host : options.server_name;
+  const std::string& own_name = options.server_name.empty() ? dialed_.host : options.server_name;
   const std::string& name =
       checks_name && IsIpAddress(own_name) && !IsIpAddress(options.given_host) ? options.given_host : own_name;
   // Managed services route by this name. It must not be an IP address.

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <initializer_list>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -27,6 +28,9 @@ struct Connector {
 
   ConnectionOptions options;
   TlsContext tls = {};
+  // Set by proxy_port.h if the user has named a proxy-port.
+  std::optional<Address> data_port = {};  // of the node that has answered there
+  std::optional<Address> gateway = {};    // the shared port of `run`, if all connections must go through it
 };
 
 // Whether the same command may succeed soon, as after LOADING or CLUSTERDOWN.
@@ -44,6 +48,8 @@ class Connection {
   Connection(const Connection&) = delete;
 
   const Address& address() const { return address_; }
+  // Behind a gateway, the address of a node means nothing outside its container.
+  const Address& dialed_address() const { return dialed_; }
   int fd() const { return fd_; }
   bool failed() const { return failure_.IsError(); }
   void SetTimeout(int timeout_s);
@@ -67,6 +73,8 @@ class Connection {
   std::string Describe(const Reply& error) const;
 
  private:
+  void Open(const Connector& connector, int timeout_s, Login login);
+  void PassGateway(const Connector& connector, int timeout_s);
   void Connect(int timeout_s);
   void StartTls(const Connector& connector);
   void LogIn(std::string_view user, std::string_view password);
@@ -74,7 +82,7 @@ class Connection {
   void FailInTransfer(int result);
   std::string_view unread() const { return std::string_view(input_).substr(consumed_); }
 
-  const Address address_;
+  const Address address_, dialed_;
   const char *const option_prefix_, *const password_variable_;
   int fd_ = -1;
   int timeout_s_ = 0;

@@ -35,8 +35,12 @@ SlotSet SlotsOf(const Primaries& primaries) {
   return slots;
 }
 
+std::vector<Address> Endpoint::GivenNodes() const {
+  return connector_.data_port ? std::vector{*connector_.data_port} : location_.addresses;
+}
+
 Primaries Endpoint::Locate() {
-  std::vector<Address> seeds = location_.addresses;
+  std::vector<Address> seeds = GivenNodes();
   seeds.insert(seeds.end(), learned_.begin(), learned_.end());
   Primaries found;
   Error stranger;
@@ -60,13 +64,13 @@ Primaries Endpoint::Locate() {
 
 bool Endpoint::Accepts(const Primaries& found, const Address& seed) const {
   if (identity_.empty() || identity_.Matches(Identity::Of(found, location_))) return true;
-  if (replacement_ == Replacement::kRefused || std::ranges::count(location_.addresses, seed) == 0) return false;
+  if (replacement_ == Replacement::kRefused || std::ranges::count(GivenNodes(), seed) == 0) return false;
   return replacement_ == Replacement::kAccepted ||
          (WhyNotWritable(found).empty() && DescribeData(connector_, found).empty());
 }
 
 Error Endpoint::FindAnyNode(Address& address) {
-  address = location_.addresses.front();
+  address = GivenNodes().front();
   if (location_.sentinel_name.empty() && location_.addresses.size() == 1) return {};
   const Primaries found = Locate();
   if (found.reached.empty()) return found.error ? found.error : Error("no primary replies: " + found.missing);
@@ -146,27 +150,6 @@ void Endpoint::Learn(const Primary& primary) {
   for (const status::Fields& member : primary.info.Numbered("failover_group_member"))
     addresses.push_back(member.AddressIn("host", "port"));
   if (!addresses.empty()) learned_ = std::move(addresses);
-}
-
-Error LookBehindProxyPort(const Connector& connector, Location& location) {
-  if (!location.sentinel_name.empty()) return {};
-  Connection given(connector, location.addresses.front());
-  const Reply reply = given.Call({"INFO"});
-  if (given.failed() && location.addresses.size() == 1 && !IsTemporary(reply)) return given.Describe(reply);
-  const status::Fields info = status::Fields::OfInfo(reply.text);
-  if (!info.Has("proxy_unreachable_shards") || info.Find("cluster_enabled") != 0) return {};
-  const Reply port = given.Call({"CONFIG", "GET", connector.options.tls ? "tls-port" : "port"});
-  const auto node =
-      port.elements.size() == 2 ? Address::Parse(given.address().host + ":" + port.elements[1].text) : std::nullopt;
-  // Behind a load balancer, that port may lead to another server.
-  if (node && status::Fields::OfInfo(Connection(connector, *node).Call({"INFO", "server"}).text).Text("run_id") ==
-                  info.Text("run_id")) {
-    location.addresses = {*node};
-    return {};
-  }
-  return fmt::format(
-      "{} is a proxy-port, and the data port behind it cannot be reached. Name the data port of any node",
-      given.address().Text());
 }
 
 }  // namespace tessera::tools

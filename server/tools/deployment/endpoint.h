@@ -34,6 +34,7 @@ class Endpoint {
   void set_replacement(Replacement replacement) { replacement_ = replacement; }
 
  private:
+  std::vector<Address> GivenNodes() const;
   bool Accepts(const Primaries& found, const Address& seed) const;
   Primaries FindFrom(const Address& seed);
   Primaries AskSentinel(const Address& sentinel);
@@ -53,8 +54,5 @@ class Endpoint {
 };
 
 SlotSet SlotsOf(const Primaries& primaries);
-
-// A proxy-port gives no snapshots. If the location is one, this replaces it by the data port of the same node.
-Error LookBehindProxyPort(const Connector& connector, Location& location);
 
 }  // namespace tessera::tools

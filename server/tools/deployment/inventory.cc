@@ -145,7 +145,8 @@ bool AreSameDeployment(std::span<const Primary> one, std::span<const Primary> ot
     const std::string run_id = a.info.Text("run_id");
     const bool has_id = run_id.find_first_not_of('0') != run_id.npos;  // a service may hide it
     for (const Primary& b : other)
-      if (a.connection->address() == b.connection->address() || (has_id && run_id == b.info.Text("run_id")))
+      if (a.connection->dialed_address() == b.connection->dialed_address() ||
+          (has_id && run_id == b.info.Text("run_id")))
         return true;
   }
   return false;

@@ -221,7 +221,7 @@ bool HaveCommonId(const std::set<std::string>& one, const std::set<std::string>&
 std::string Primaries::Description() const {
   const Primary& first = reached.front();
   const auto shards = std::ranges::count_if(reached, [](const Primary& primary) { return primary.view.owned.any(); });
-  const std::string address = first.connection->address().Text();
+  const std::string address = first.connection->dialed_address().Text();
   if (first.in_cluster())
     return fmt::format("a cluster of {} (node {})", status::Counted(static_cast<uint64_t>(shards), "shard"), address);
   if (!first.in_group()) return "the server " + address;

@@ -2,11 +2,12 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "server/status/units.h"
-#include "server/tools/backup/backup_directory.h"
+#include "server/tools/history/backup_summary.h"
 #include "server/tools/history/timeline.h"
 #include "server/tools/history/times.h"
-#include "server/tools/remote/remote_backups.h"
 #include "server/tools/remote/remote_logs.h"
 
 namespace tessera::tools {
@@ -25,18 +26,34 @@ void ReportLoss(const Loss& loss, Report& report) {
                                         {"restore_until", TimeText(loss.before_ms)}}));
 }
 
-Error ReportHistory(const std::string& place, const std::vector<std::string>& backups, const Timeline& timeline,
+void ReportBackup(const BackupSummary& backup, Report& report) {
+  if (backup.damage) {
+    report.Line(fmt::format("Damaged backup {}: {}", backup.name, backup.damage.text()));
+    return report.Append("damaged", Json::Object({{"backup", backup.name}, {"error", backup.damage.text()}}));
+  }
+  const Origin& origin = backup.origin;
+  report.Line("Backup " + backup.name);
+  report.Line(fmt::format("  taken {} from {}: {}{}", backup.time, origin.description,
+                          origin.keys ? status::Counted(*origin.keys, "key") + ", " : "",
+                          status::BytesText(backup.bytes)));
+  report.Append("backups", backup.name);
+  report.Append("details", Json::Object({{"backup", backup.name},
+                                         {"time", backup.time},
+                                         {"source", origin.description},
+                                         {"keys", origin.keys},
+                                         {"bytes", backup.bytes}}));
+}
+
+Error ReportHistory(const std::string& place, const std::vector<BackupSummary>& backups, const Timeline& timeline,
                     Report& report) {
-  for (const char* list : {"backups", "covered", "events"}) report.Set(list, Json::Array());
+  for (const char* list : {"backups", "details", "damaged", "covered", "events"}) report.Set(list, Json::Array());
   for (const std::string& line : timeline.DescribeRanges()) report.Line(line);
   for (const TimeRange& range : timeline.Covered())
     report.Append("covered", Json::Object({{"from", TimeText(range.first_ms)}, {"to", TimeText(range.last_ms)}}));
   for (const Loss& loss : timeline.losses()) ReportLoss(loss, report);
-  for (const std::string& backup : backups) {
-    report.Line("Backup " + backup);
-    report.Append("backups", backup);
-  }
-  if (!backups.empty() || timeline.last_ms() != 0) return {};
+  for (const BackupSummary& backup : backups) ReportBackup(backup, report);
+  const auto is_whole = [](const BackupSummary& backup) { return !backup.damage; };
+  if (std::ranges::any_of(backups, is_whole) || timeline.last_ms() != 0) return {};
   return place + " has no complete snapshot of backup --follow, and no complete backup";
 }
 
@@ -46,9 +63,7 @@ Error RunHistory(const std::string& directory, Report& report) {
   Progress progress;
   Timeline timeline;
   static_cast<void>(timeline.Read(directory, progress));  // it may have only backups
-  const std::vector<std::string> backups =
-      IsCompleteBackup(directory) ? std::vector{directory} : CompleteBackupsIn(directory);
-  return ReportHistory(directory, backups, timeline, report);
+  return ReportHistory(directory, SummarizeBackups(directory), timeline, report);
 }
 
 Error RunHistory(const ObjectStore& store, Report& report) {
@@ -57,8 +72,8 @@ Error RunHistory(const ObjectStore& store, Report& report) {
   if (Error error = store.List(objects)) return error;
   WarnOfWholeLogs(store, objects);
   if (Error error = ReadRemoteTimeline(store, RemoteLogsIn(objects), timeline)) return error;
-  std::vector<std::string> backups;
-  for (const std::string& folder : CompleteRemoteBackups(objects)) backups.push_back(store.NameOf(folder));
+  std::vector<BackupSummary> backups;
+  if (Error error = SummarizeBackups(store, objects, backups)) return error;
   return ReportHistory(store.NameOf(""), backups, timeline, report);
 }
 

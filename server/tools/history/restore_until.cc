@@ -61,7 +61,7 @@ class RestoreUntil {
 
  private:
   Error FindTick() {
-    if (arguments_.operands.size() != 1) return "--until, --match and --db need one directory of backup --follow";
+    if (arguments_.operands.size() != 1) return "a restore to a point in time needs one directory of backup --follow";
     Timeline timeline;
     const std::string& directory = arguments_.operands[0];
     if (Error error = arguments_.until_ms ? timeline.ReadFor(*arguments_.until_ms, directory, progress_)
@@ -240,8 +240,8 @@ class RestoreUntil {
 
 bool RestoresHistory(const Arguments& arguments) {
   const std::string& path = arguments.operands[0];
-  return arguments.until_ms || !arguments.filter.empty() ||
-         (!LogFilesIn(path).empty() && !IsCompleteBackup(path) && CompleteBackupsIn(path).empty());
+  const bool has_backup = IsCompleteBackup(path) || !CompleteBackupsIn(path).empty();
+  return arguments.until_ms || (!LogFilesIn(path).empty() && (!has_backup || !arguments.filter.empty()));
 }
 
 Error RunRestoreUntil(const Arguments& arguments, const Connector& connector, Report& report) {

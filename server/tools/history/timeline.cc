@@ -86,7 +86,7 @@ std::vector<std::string> Timeline::DescribeRanges() const {
 
 std::string BackupIsNewer(std::string_view backup, int64_t changes_ms) {
   return fmt::format(
-      "{} is newer than the changes of backup --follow, but cannot be filtered. To restore the older changes, add "
+      "{} is newer than the changes of backup --follow. Name it to restore it. To restore the older changes, add "
       "--until {}",
       backup, TimeText(changes_ms));
 }

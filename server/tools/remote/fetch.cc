@@ -45,7 +45,7 @@ Error FetchForRestore(const ObjectStore& store, const std::string& directory, Ar
 
   WarnOfWholeLogs(store, objects);
   const bool are_changes_newer = last_ms != 0 && (backups.empty() || BackupTimeOf(last_ms) >= backups.back());
-  if (backups.empty() || arguments.until_ms || !arguments.filter.empty()) {
+  if (backups.empty() || arguments.until_ms || (!arguments.filter.empty() && last_ms != 0)) {
     if (last_ms == 0) return store.NameOf("") + " has no complete snapshot of backup --follow";
     if (!arguments.until_ms && !are_changes_newer) return BackupIsNewer(store.NameOf(backups.back()), last_ms);
     return FetchChanges(store, logs, directory, arguments.until_ms.value_or(last_ms));

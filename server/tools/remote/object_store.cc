@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cassert>
+#include <cstdlib>
 #include <optional>
 
 #include "cluster/base/text.h"
@@ -75,6 +76,24 @@ std::string LastEntryIn(std::string_view log) {
   return OneLine(Masked(entry, "\t", ""));
 }
 
+// After an upload, rclone reads that version of the object, which needs a further permission in a versioned bucket. It
+// also takes an ETag for an MD5, which it is not with KMS. Neither check is needed: S3 verifies the MD5 that each
+// request carries, and a restore verifies our own checksums.
+void AddS3Flags(std::string_view root, std::vector<std::string>& command) {
+  command.emplace_back("--s3-no-head");
+  if (root.starts_with(":s3,")) command.insert(command.end(), {"--ignore-checksum", "--s3-use-multipart-etag=false"});
+}
+
+std::string_view RemedyForRclone(std::string_view log) {
+  if (log.find("corrupted") != log.npos)
+    return ". If the bucket is encrypted with KMS, set RCLONE_S3_SERVER_SIDE_ENCRYPTION=aws:kms and "
+           "RCLONE_S3_SSE_KMS_KEY_ID";
+  if (std::getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") != nullptr)
+    return ". rclone 1.60 cannot use EKS Pod Identity. With that version, use an IAM role for the service account "
+           "(IRSA) or access keys";
+  return "";
+}
+
 }  // namespace
 
 ObjectStore::ObjectStore(std::string rclone_path, std::string_view place, int timeout_s)
@@ -86,14 +105,15 @@ Error ObjectStore::Run(std::vector<std::string> command, const Objects& files, P
                        const std::function<void(std::string_view)>& on_log) const {
   command.insert(command.begin(), {"rclone", "--ask-password=false", "--retries=2", "--low-level-retries=4",
                                    "--contimeout=10s", fmt::format("--timeout={}s", timeout_s_)});
+  AddS3Flags(root_, command);
   std::string names;
   for (const auto& [name, size] : files) names += name + "\n";
   if (!files.empty()) command.emplace_back("--files-from-raw=-");
   if (const Error error = RunProgram(std::move(command), names, result, on_log))
     return fmt::format("{} needs the program rclone: {}", name_, error.text());
   if (result.exit_code == 0) return {};
-  return fmt::format("rclone failed for {} with status {}: {}", name_, result.exit_code,
-                     WithoutParameters(LastEntryIn(result.errors), root_));
+  return fmt::format("rclone failed for {} with status {}: {}{}", name_, result.exit_code,
+                     WithoutParameters(LastEntryIn(result.errors), root_), RemedyForRclone(result.errors));
 }
 
 Error ObjectStore::List(Objects& objects) const {

@@ -41,7 +41,7 @@ std::vector<std::string> CompleteRemoteBackups(const Objects& objects) {
 Error NewRemoteBackup::Plan() {
   if (Error error = store_.List(objects_)) return error;
   if (IsCompleteIn(objects_, "")) return HoldsBackupAlready(name());
-  if (keep_ > 0) {
+  if (keep_.is_series()) {
     counted_ = CompleteRemoteBackups(objects_);
     // The previous backup may be of the same second.
     while (!ObjectsIn(objects_, folder_ = BackupTimeOf(UnixMs())).empty()) PauseBeforeRetry();
@@ -59,12 +59,12 @@ void NewRemoteBackup::Spare(const std::set<std::string>& folders) {
 }
 
 std::vector<std::string> NewRemoteBackup::Obsolete() const {
-  if (keep_ == 0) return {};
+  if (!keep_.is_series()) return {};
   std::vector<std::string> others = counted_;
   // A store has no locks, and a later backup may belong to another process.
   const auto is_not_older = [this](const std::string& folder) { return folder >= folder_; };
   std::erase_if(others, is_not_older);
-  std::vector<std::string> obsolete = SurplusBackups(std::move(others), keep_);
+  std::vector<std::string> obsolete = keep_.Surplus(others, folder_);
   for (const std::string& folder : FoldersWith(kIncomplete, objects_))
     if (!is_not_older(folder)) obsolete.push_back(folder);
   return obsolete;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "server/tools/backup/retention.h"
 #include "server/tools/progress.h"
 #include "server/tools/remote/object_store.h"
 
@@ -16,8 +17,7 @@ std::vector<std::string> CompleteRemoteBackups(const Objects& objects);
 
 class NewRemoteBackup {
  public:
-  // `keep` is the length of the series, or 0 for a single backup.
-  NewRemoteBackup(const ObjectStore& store, int keep) : store_(store), keep_(keep) {}
+  NewRemoteBackup(const ObjectStore& store, Retention keep) : store_(store), keep_(keep) {}
 
   // Chooses the backup's folder. It changes nothing.
   Error Plan();
@@ -38,7 +38,7 @@ class NewRemoteBackup {
   Error Remove(const std::string& folder) const;
 
   const ObjectStore& store_;
-  const int keep_;
+  const Retention keep_;
   Objects objects_;
   std::vector<std::string> counted_;  // the backups that Plan has seen; the sources of later ones are unknown
   std::string folder_;

@@ -17,6 +17,8 @@ class StagingDirectory {
 
   // The destructor deletes it. If the process is killed, the next one that opens such a directory does.
   Error OpenTemporary();
+  // Deletes the temporary directories of processes that have ended.
+  static void RemoveAbandoned() { static_cast<void>(StagingDirectory().OpenTemporary()); }
   // It outlasts the process, so that the next one for this store can resume.
   Error OpenFor(const ObjectStore& store);
 

@@ -14,6 +14,7 @@
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/backup/rdb_file.h"
 #include "server/tools/backup/shared_settings.h"
+#include "server/tools/deployment/inventory.h"
 #include "server/tools/deployment/prefix_advice.h"
 #include "server/tools/deployment/shared_functions.h"
 #include "server/tools/restore/key_writer.h"
@@ -42,7 +43,7 @@ class Restore {
     if (const std::string& backup = sources_.front().backup; !backup.empty())
       if (const Origin origin = OriginOfBackup(backup); !origin.description.empty())
         progress_.Note("The backup is from " + origin.description);
-    if (!arguments_.without_settings && !sources_.front().is_named)
+    if (!arguments_.without_settings && !is_filtered() && !sources_.front().is_named)
       if (Error error = settings_.Read(sources_.front().backup)) return error;
     // Report a wrong address or password before the long check of the files.
     if (!arguments_.only_check)
@@ -59,7 +60,8 @@ class Restore {
     if (const Error error = CheckTarget()) return error.text() + "\nThe target is unchanged.";
     if (arguments_.dry_run) return DescribeSteps();
     SharedFunctions shared(connector_, progress_);
-    if (Error error = shared.Unshare(target_.primaries())) return error;
+    if (!is_filtered())
+      if (Error error = shared.Unshare(target_.primaries())) return error;
     if (const Error error = Write())
       return error.text() + "\nThe restore is incomplete. Remove the cause, then repeat it with --overwrite.";
     shared.ShareAgain(target_.primaries());
@@ -74,9 +76,19 @@ class Restore {
   // The object is null for a string, and for a record that is not a key.
   using OnRecord = std::function<Error(const RdbRecord& record, store::Object* object)>;
 
+  // A filter restores only keys, and leaves the rest of the target as it is.
+  bool is_filtered() const { return !arguments_.filter.empty(); }
+
+  Error CheckMatchingKeys() {
+    if (Error error = FindAnyKey(connector_, target_.primaries(), arguments_.filter, deletes_data_)) return error;
+    if (!deletes_data_ || arguments_.overwrite) return {};
+    return target_.primaries().Description() + " has matching keys. To delete them first, add --overwrite";
+  }
+
   Error Connect() {
     if (Error error = target_.Connect()) return error;
     prefixes_ = target_.primaries().hash_prefixes();
+    if (is_filtered()) return CheckMatchingKeys();
     const std::string data = target_.DescribeData();
     deletes_data_ = !data.empty();
     if (data.empty() || arguments_.overwrite) return {};
@@ -87,11 +99,16 @@ class Restore {
   // Builds each value as a server would, which also converts the formats of other servers and versions.
   Error Read(size_t file, const OnRecord& on_record, Sha256* sha256 = nullptr) {
     ValueBuilder values(options_.config(), AllTypes(), 0);
+    const auto if_wanted = [&](const RdbRecord& record, store::Object* object) {
+      const bool is_wanted =
+          !IsKey(record) || arguments_.filter.Has(static_cast<int>(record.database), record.entry.key);
+      return is_wanted ? on_record(record, object) : Error();
+    };
     const auto pass_on = [&](const persistence::RdbReader& reader) -> Error {
       const RdbRecord& record = reader.record();
       if (!values.error().empty())
         return fmt::format("{}: {}", sources_[file].path, persistence::RefusalOf(record, values.error()).ToText());
-      return on_record(record, record.kind == RdbRecord::Kind::kValue ? values.Take().object.get() : nullptr);
+      return if_wanted(record, record.kind == RdbRecord::Kind::kValue ? values.Take().object.get() : nullptr);
     };
     const auto on_bytes = [&](std::string_view bytes) {
       if (sha256 != nullptr) sha256->Add(bytes);
@@ -149,7 +166,7 @@ class Restore {
       if (!IsKey(record)) {
         if (record.kind == RdbRecord::Kind::kAux && record.name == persistence::kHashPrefixesAux)
           source.prefixes = cluster::HashPrefixes::Parse(record.value).value_or(cluster::HashPrefixes());
-        const Error error = definitions_.Add(record);
+        const Error error = is_filtered() ? Error() : definitions_.Add(record);
         return error ? fmt::format("{}: {}", source.path, error.text()) : "";
       }
       if (HasExpired(record)) {
@@ -173,8 +190,9 @@ class Restore {
   Error ReportFindings() {
     // A risk is worth taking if there is nothing to lose.
     for (const std::string& risk : risks_)
-      deletes_data_ ? findings_.objections.push_back(risk + ". With --accept-risks, the restore is tried anyway")
-                    : findings_.warnings.push_back(risk);
+      deletes_data_ || is_filtered()
+          ? findings_.objections.push_back(risk + ". With --accept-risks, the restore is tried anyway")
+          : findings_.warnings.push_back(risk);
     for (const std::string& warning : findings_.warnings) progress_.Note("Warning: " + warning);
     if (!arguments_.accept_risks) return fmt::format("{}", fmt::join(findings_.objections, "\n"));
     for (const std::string& objection : findings_.objections) progress_.Note("Warning: " + objection);
@@ -202,8 +220,8 @@ class Restore {
     if (probes_keys || measures_indexes)
       if (Error error = Connect()) return error;
 
-    if (Error error = checks.CheckFits(arguments_.overwrite)) return error;
-    for (std::string& risk : checks.FindRisks(rehearsal_ ? rehearsal_->IndexBytesPerDocumentByte() : 0))
+    if (Error error = checks.CheckFits(arguments_.overwrite && !is_filtered())) return error;
+    for (std::string& risk : checks.FindRisks(rehearsal_ ? rehearsal_->IndexBytesPerDocumentByte() : 0, is_filtered()))
       risks_.push_back(std::move(risk));
     rehearsal_.reset();
     for (const Primary& node : target_.primaries().reached)
@@ -212,7 +230,8 @@ class Restore {
                                      " does not report its maxmemory, so the data may not fit");
     if (deletes_data_ && contents_.keys == 0 && definitions_.size() == 0)
       findings_.objections.emplace_back(
-          "the backup has no keys to restore. With --accept-risks, the target is only emptied");
+          is_filtered() ? "the backup has no matching keys. With --accept-risks, those of the target are deleted"
+                        : "the backup has no keys to restore. With --accept-risks, the target is only emptied");
     into_cluster_ = target_.primaries().reached.front().in_cluster();
     if (std::string warning = WarningOfOtherPrefixes(sources_.front().prefixes, target_.primaries()); !warning.empty())
       findings_.warnings.push_back(std::move(warning));
@@ -249,7 +268,9 @@ class Restore {
 
   Error DescribeSteps() {
     const std::string target = target_.primaries().Description();
-    if (deletes_data_)
+    if (deletes_data_ && is_filtered())
+      report_.Would("delete the matching keys of " + target);
+    else if (deletes_data_)
       report_.Would(fmt::format("delete the data of {}, which has {}", target, target_.DescribeData()));
     report_.Would(fmt::format("restore {} into {}", Summary(contents_.keys), target));
     if (!settings_.empty()) report_.Would("restore the shared users and options");
@@ -258,7 +279,10 @@ class Restore {
 
   Error Write() {
     const std::string target = target_.primaries().Description();
-    if (arguments_.overwrite) {
+    if (arguments_.overwrite && is_filtered()) {
+      progress_.Note("Deleting the matching keys of " + target);
+      if (Error error = target_.DeleteKeys(arguments_.filter)) return error;
+    } else if (arguments_.overwrite) {
       progress_.Note("Deleting the data of " + target);
       if (Error error = target_.DeleteEverything()) return error;
     }

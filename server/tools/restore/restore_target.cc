@@ -6,7 +6,9 @@
 
 #include "protocol/error_kind.h"
 #include "protocol/number.h"
+#include "protocol/request_writer.h"
 #include "server/tools/deployment/inventory.h"
+#include "server/tools/deployment/router.h"
 #include "server/tools/deployment/writing.h"
 #include "server/values/back_lengths.h"
 
@@ -56,6 +58,22 @@ Error RestoreTarget::Connect() {
 }
 
 std::string RestoreTarget::DescribeData() { return tools::DescribeData(connector_, primaries_); }
+
+Error RestoreTarget::DeleteKeys(const KeyFilter& filter) {
+  const auto router =
+      std::make_unique<Router>(connector_, primaries_.reached,
+                               [](const Router::Request& /*request*/, const Reply& reply) { return !reply.IsError(); });
+  const auto remove = [&](int db, const std::vector<std::string>& keys) -> Error {
+    for (const std::string& key : keys)
+      if (Error error = router->Add({key, static_cast<uint32_t>(db), protocol::EncodeCommand({"DEL", key})}))
+        return error;
+    return {};
+  };
+  for (const Primary& node : primaries_.reached)
+    if (Error error = ScanKeyNames(connector_, node, filter, remove)) return error;
+  if (Error error = router->Finish()) return error;
+  return Connect();  // the router has left the connections in other databases
+}
 
 Error RestoreTarget::DeleteEverything() {
   has_deleted_ = true;

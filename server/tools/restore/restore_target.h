@@ -25,9 +25,10 @@ class RestoreTarget {
   // "3 keys", for example. Empty if the target has no keys, functions or indexes.
   std::string DescribeData();
 
+  Error DeleteKeys(const KeyFilter& filter);
   Error DeleteEverything();
   void Define(const Definitions& definitions);
-  // False if one of these two could not delete or create a definition. They report that, and go on.
+  // False if DeleteEverything or Define could not delete or create a definition. They report that, and go on.
   bool has_right_definitions() const { return has_right_definitions_; }
   // Fails if a failover or an eviction may have lost keys, and waits for the replicas.
   Error Confirm(const std::vector<Connection*>& written);

@@ -162,7 +162,7 @@ Error TargetChecks::CheckTypes(const Primary& node) {
   return {};
 }
 
-std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document_byte) {
+std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document_byte, bool keeps_data) {
   std::vector<std::string> risks;
   for (const Primary& node : target_.primaries().reached) {
     const Load load = contents_.LoadOf(node.view.owned);
@@ -174,6 +174,8 @@ std::vector<std::string> TargetChecks::FindRisks(double index_bytes_per_document
                       [](const Footprint& a, const Footprint& b) { return a.bytes < b.bytes; }));
     uint64_t bytes = peak.InMemoryOf(node, contents_.compression ? contents_.compression->share() : 0) + index_bytes;
     if (!node.info.Has("tessera_version")) bytes += load.keys * kRedisBytesPerKey;
+    // The keys that will be replaced count too, because their size is unknown.
+    if (keeps_data) bytes += static_cast<uint64_t>(node.info.Number("used_memory_dataset"));
     bytes = MemoryNeededFor(bytes, node);
     if (const MemoryLimit limit = MemoryLimitOf(node); limit.bytes != 0 && bytes > limit.bytes)
       risks.push_back(fmt::format("{} would need about {} of memory{}, but {}", node.connection->address().Text(),
