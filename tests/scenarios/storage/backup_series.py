@@ -1,0 +1,112 @@
+"""Listing, thinning, filtering and encrypting backups."""
+
+import os
+import re
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+
+from support.backups import LIBRARY, backup, new_path, new_server, restore, send
+from support.cluster_tool import report, start_tool, tool
+from support.process import run, temporary_directory
+from support.s3 import isolate_rclone, use_local_remote
+from support.scenario import equal
+from support.strict_bucket import start_strict_bucket
+
+PLACES = ["", pytest.param("disk:", marks=pytest.mark.extended)]
+
+
+@pytest.mark.parametrize("remote", PLACES)
+def test_retention_and_history(options, monkeypatch, remote):
+    if remote:
+        use_local_remote(monkeypatch)
+    server, series = new_server(options), Path(temporary_directory())
+    server.call("MSET", "a", 1, "b", 2)
+    model, place = backup(options, server), f"{remote}{series}"
+    # The last two are of a Monday.
+    times = ["2023-11-30T04", "2023-12-30T04", "2023-12-31T23", "2024-01-07T23", "2024-01-08T00", "2024-01-08T04"]
+    names = [f"{time}-00-00Z" for time in times]
+    for name in names:
+        shutil.copytree(model, series / name)
+    for rule, kept in (("--keep-daily=5", [1, 2, 3, 5]), ("--keep-weekly=5", [0, 2, 3, 5]), ("--keep-monthly=3", [2, 5])):
+        steps = report(options.server, "backup", place, server.address, rule, "--dry-run")["would"]
+        equal(steps[1:], [f"delete {place}/{name}" for number, name in enumerate(names) if number not in kept])
+    made = report(options.server, "backup", place, server.address, "--keep=3", "--keep-weekly=5")
+    equal(sorted(os.listdir(series))[:-1], [names[0], *names[2:]])
+
+    (series / names[0] / "tessera-shard-1.rdb").unlink()
+    of_earlier_release = series / names[2] / "MANIFEST"
+    of_earlier_release.write_text(of_earlier_release.read_text().replace("# keys 2\n", ""))
+    history = report(options.server, "history", place)
+    equal(history["damaged"], [{"backup": f"{place}/{names[0]}", "error": "tessera-shard-1.rdb is missing"}])
+    equal([details["keys"] for details in history["details"]], [None, 2, 2, 2, 2])
+    equal(history["details"][-1]["bytes"], made["bytes"])
+    line = rf"taken [\d-]+T[\d:]+Z from the server {server.address}: 2 keys, \d+ "
+    assert re.search(line, tool(options.server, "history", made["backup"]))
+
+
+def test_a_filter_restores_only_its_keys(options):
+    server = new_server(options)
+    send(server, [("MSET", "shop:1", "old", "other", "old"), ("RPUSH", "list", 1), ("RPUSH", "shop:list", 2)])
+    send(server, [("SET", "shop:3", "old")], database=3)
+    path = backup(options, server)
+    send(server, [("MSET", "shop:1", "new", "shop:2", "new", "other", "new"), ("FUNCTION", "LOAD", LIBRARY)])
+    restore(options, path, server, "--match", "shop:*", exit_code=1, says="has matching keys")
+    restore(options, path, server, "--match", "shop:2", "--overwrite", exit_code=1, says="has no matching keys")
+    restore(options, path, server, "--db", 3, "--overwrite", says="Restored 1 key ")
+    equal(server.call("MGET", "shop:1", "shop:2"), [b"new", b"new"])
+    restore(options, path, server, "--match", "shop:*", "--overwrite", says="Restored 3 keys")
+    equal(server.call("MGET", "shop:1", "shop:2", "shop:3", "other"), [b"old", None, None, b"new"])
+    equal((server.call("LRANGE", "shop:list", 0, -1), server.call("FCALL", "answer", 0)), ([b"2"], 42))
+    server.call("DEL", "other")
+    restore(options, path, server, "--match", "other", says="Restored 1 key ")
+
+
+@pytest.mark.extended
+def test_an_encrypted_backup_leaves_no_plain_data(options, monkeypatch):
+    use_local_remote(monkeypatch)
+    source, target, store, secret = new_server(options), new_server(options), new_path(), os.urandom(1 << 20)
+    vault = {"TYPE": "crypt", "REMOTE": f"disk:{store}", "PASSWORD": run(["rclone", "obscure", "-"], input="sesame").strip()}
+    for name, value in vault.items():
+        monkeypatch.setenv(f"RCLONE_CONFIG_VAULT_{name}", value)
+    source.call("SET", "key", secret)
+
+    def has_plain_data(folder):
+        return any(secret[:32] in path.read_bytes() for path in Path(folder).rglob("*") if path.is_file())
+
+    with monkeypatch.context() as slow:
+        slow.setenv("RCLONE_BWLIMIT", "10k")
+        with start_tool(options.server, "backup", "vault:", source.address, "--keep=7") as stopped:
+            assert any("Uploading to" in line for line in stopped.stdout)
+            was_staged = has_plain_data(os.environ["TMPDIR"])
+            stopped.terminate()
+    equal((stopped.returncode, was_staged, has_plain_data(os.environ["TMPDIR"])), (-signal.SIGTERM, True, False))
+
+    tool(options.server, "backup", "vault:", source.address, "--keep=7")
+    assert not has_plain_data(store)
+    tool(options.server, "restore", "vault:", "--check", says="The files are valid: 1 key")
+    restore(options, "vault:", target, "--match", "k*")
+    assert target.call("GET", "key") == secret
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(not shutil.which("rclone"), reason="rclone is not installed")
+def test_a_versioned_bucket_with_kms(options, monkeypatch):
+    endpoint, objects = start_strict_bucket()
+    isolate_rclone(monkeypatch, endpoint)
+    server = new_server(options)
+    server.call("SET", "key", "value")
+    place = backup(options, server, path="s3://backups/shop")
+    restore(options, place, server, "--overwrite", says="Restored 1 key")
+    objects["shop/tessera-shard-1.rdb"] = objects["shop/tessera-shard-1.rdb"].replace(b"value", b"other")
+    tool(options.server, "restore", place, "--check", exit_code=1, says="checksum")
+
+    for name, value in {"TYPE": "s3", "PROVIDER": "Other", "ENDPOINT": endpoint, "ENV_AUTH": "true"}.items():
+        monkeypatch.setenv(f"RCLONE_CONFIG_NAMED_{name}", value)
+    tool(options.server, "history", "named:backups/shop", exit_code=1, says="RCLONE_S3_SERVER_SIDE_ENCRYPTION=aws:kms")
+    monkeypatch.setenv("RCLONE_S3_SERVER_SIDE_ENCRYPTION", "aws:kms")
+    tool(options.server, "history", "named:backups/shop")
+    monkeypatch.setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", new_path())
+    tool(options.server, "history", "s3://forbidden", exit_code=1, says="EKS Pod Identity")
