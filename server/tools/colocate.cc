@@ -108,7 +108,7 @@ Exit RunColocate(Arguments& arguments, Report& report) {
   if (Error error = TakeNodeOperand(arguments, OtherOperands::kNone)) return UsageError(error);
   Connector connector;
   if (Exit exit = PrepareNode(arguments, connector); exit.code != 0) return exit;
-  if (Error error = LookBehindProxyPort(connector, arguments.node.location)) return error;
+  LookBehindSharedPort(connector, arguments.node.location);
   return Colocate(arguments, connector, report);
 }
 
