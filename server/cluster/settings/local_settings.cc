@@ -13,6 +13,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/permissions.h"
 #include "server/execution/server_state.h"
+#include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"
