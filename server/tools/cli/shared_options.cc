@@ -66,6 +66,7 @@ void TakeLoginOfOwnServer(Side& side) {
   const auto is_here = [](const Address& node) {
     return node.host == "127.0.0.1" || node.host == "localhost" || node.host == "::1";
   };
+  if (!side.location.sentinel_name.empty()) return;
   ConnectionOptions& login = side.connection;
   if (!login.password.empty() || !login.user.empty() || !std::ranges::all_of(side.location.addresses, is_here)) return;
   login.password = VariableText("TESSERA_PASSWORD");
@@ -164,7 +165,7 @@ OptionList WithCommonOptions(OptionList options, Arguments& arguments) {
   return options;
 }
 
-Error PrepareSide(const NodeName& name, Side& side, Connector& connector) {
+Error PrepareSide(const NodeName& name, Side& side, Connector& connector, bool may_be_own_server) {
   constexpr int kDefaultPort = 6379;
   const char* password = std::getenv(side.connection.password_variable);
   if (password != nullptr && side.connection.password.empty()) side.connection.password = password;
@@ -173,7 +174,7 @@ Error PrepareSide(const NodeName& name, Side& side, Connector& connector) {
   const std::string host_and_port =
       fmt::format("{}:{}", name.host.empty() ? "127.0.0.1" : name.host, name.port == 0 ? kDefaultPort : name.port);
   if (Error error = ParseUrl(name.url.empty() ? host_and_port : name.url, side)) return error;
-  TakeLoginOfOwnServer(side);
+  if (may_be_own_server) TakeLoginOfOwnServer(side);
   if (Error error = CheckConnection(side.connection)) return error;
   connector.options = side.connection;
   return connector.Prepare();

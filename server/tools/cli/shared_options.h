@@ -24,7 +24,7 @@ OptionList NodeOptions(Arguments& arguments);
 OptionList WithCommonOptions(OptionList options, Arguments& arguments);
 
 // Completes `side` from the name and the environment, and reads the certificates.
-Error PrepareSide(const NodeName& name, Side& side, Connector& connector);
+Error PrepareSide(const NodeName& name, Side& side, Connector& connector, bool may_be_own_server = true);
 // The same for `arguments.node`. Without a name, it takes a node that `up` or `run` has started.
 Exit PrepareNode(Arguments& arguments, Connector& connector);
 // The port of the cluster that `run` has started here. It is 0 if there is none, or if nodes of `up` are running.

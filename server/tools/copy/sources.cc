@@ -78,7 +78,7 @@ Error PrepareSources(const Arguments& arguments, CopySources& sources) {
     Side side = arguments.from;
     side.connection.timeout_s = arguments.to.connection.timeout_s;
     Connector connector;
-    if (Error error = PrepareSide({url}, side, connector)) return error;
+    if (Error error = PrepareSide({url}, side, connector, /*may_be_own_server=*/false)) return error;
     if (!by_name.try_emplace({NameOfSide(side), side.database.value_or(-1)}, side, std::move(connector)).second)
       return fmt::format("the source {} is named twice", NameOfSide(side));
   }

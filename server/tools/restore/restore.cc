@@ -221,6 +221,8 @@ class Restore {
       if (Error error = Connect()) return error;
 
     if (Error error = checks.CheckFits(arguments_.overwrite && !is_filtered())) return error;
+    if (is_filtered() && deletes_data_)
+      if (Error error = checks.CheckMayDelete(arguments_.filter)) return error;
     for (std::string& risk : checks.FindRisks(rehearsal_ ? rehearsal_->IndexBytesPerDocumentByte() : 0, is_filtered()))
       risks_.push_back(std::move(risk));
     rehearsal_.reset();

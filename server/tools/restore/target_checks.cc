@@ -134,6 +134,16 @@ Reply TargetChecks::Queue(const Primary& node, const Command& command) {
   return connection.Call(std::vector<std::string_view>(command.begin(), command.end()));
 }
 
+// A pattern stands for its keys, because the user's own patterns must match it too.
+Error TargetChecks::CheckMayDelete(const KeyFilter& filter) {
+  const std::vector<std::string> patterns = filter.patterns.empty() ? std::vector<std::string>{"*"} : filter.patterns;
+  for (const Primary& node : target_.primaries().reached)
+    for (const std::string& pattern : patterns)
+      if (const Reply reply = Queue(node, {"DEL", pattern}); IsForbidden(reply))
+        return "the restore needs MULTI, and DEL for all matching keys: " + node.connection->Describe(reply);
+  return {};
+}
+
 // A full node refuses RESTORE before it looks at its disk and its replicas. It does not refuse FLUSHALL.
 Error TargetChecks::CheckTakesWrites(const Primary& node, bool overwrite) {
   std::vector<Command> probes = {{"RESTORE", ProbeKeyOf(node), kInvalidTtl, ""}};

@@ -25,6 +25,7 @@ class TargetChecks {
 
   // The restore is sure to fail after one of these errors.
   Error CheckFits(bool overwrite);
+  Error CheckMayDelete(const KeyFilter& filter);
   // Reasons why the target is likely to refuse definitions or run out of memory.
   std::vector<std::string> FindRisks(double index_bytes_per_document_byte, bool keeps_data);
   // Writes a key that expires at once to each shard, to see that its replicas confirm writes.

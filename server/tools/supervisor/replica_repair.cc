@@ -29,10 +29,13 @@ std::optional<int> SavedPrimaryOf(const Setup& setup, const ClusterDirectory& di
   return std::nullopt;
 }
 
-Error RepairReplica(const Setup& setup, ClusterDirectory& directory, int number, int primary) {
+Error RepairReplica(const Setup& setup, ClusterDirectory& directory, int number, int primary, bool has_waited) {
   Reply reply;
-  if (Error error = NodeClient(setup, directory).Call(primary, {"INFO", "server"}, &reply)) return error;
-  if (const std::string reason = status::Fields::OfInfo(reply.text).Text("not_ready_because"); !reason.empty())
+  if (Error error = NodeClient(setup, directory).Call(primary, {"INFO", "server", "persistence"}, &reply)) return error;
+  const status::Fields info = status::Fields::OfInfo(reply.text);
+  // With synchronous replication, a restarted primary is not ready until this replica is back.
+  const bool awaits_replica = has_waited && info.Number("loading") == 0;
+  if (const std::string reason = info.Text("not_ready_because"); !reason.empty() && !awaits_replica)
     return "its primary is not ready: " + reason;
   std::string place;
   if (Error error = directory.SetAside(number, {setup.config.dbfilename, setup.config.appenddirname}, place))

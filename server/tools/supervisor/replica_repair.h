@@ -12,7 +12,7 @@ namespace tessera::tools::supervisor {
 std::optional<int> SavedPrimaryOf(const Setup& setup, const ClusterDirectory& directory, int number);
 
 // Sets the replica's data files aside, so that it synchronises at its next start. The primary must be serving,
-// because the files might otherwise be the last copy.
-Error RepairReplica(const Setup& setup, ClusterDirectory& directory, int number, int primary);
+// because the files might otherwise be the last copy. With `has_waited`, it need only have loaded its own files.
+Error RepairReplica(const Setup& setup, ClusterDirectory& directory, int number, int primary, bool has_waited);
 
 }  // namespace tessera::tools::supervisor

@@ -22,6 +22,7 @@ Error Reshaping::Advance() {
 // A node that does not reply, or a damaged replica, must not keep the others from starting.
 bool Reshaping::HasLoaded(int number) {
   if (nodes_.at(number).has_failed_to_load()) return true;
+  if (!nodes_.at(number).child().is_running() && nodes_.at(number).exits_in_a_row() > 1) return true;
   if (!nodes_.at(number).child().is_running()) return false;
   Reply info;
   if (client_.Call(number, {"INFO", "persistence"}, &info)) return silence_.passed();

@@ -113,11 +113,13 @@ class Supervisor {
   }
 
   Error OnRefusedStart(int number, const NodeProcess& node) {
+    constexpr int kAttemptsBeforeRepair = 3;
     const std::optional<int> primary = SavedPrimaryOf(setup_, directory_, number);
     if (!primary && (reshaping_ || node.exits_in_a_row() >= kStartAttempts))
       return fmt::format("{} cannot start. Its log ends with: {}", node.name(), node.last_log_line());
     if (primary && node.has_failed_to_load())
-      if (const Error error = RepairReplica(setup_, directory_, number, *primary))
+      if (const Error error =
+              RepairReplica(setup_, directory_, number, *primary, node.exits_in_a_row() >= kAttemptsBeforeRepair))
         log::Warning("The files of {} stay in place for now: {}", node.name(), error.text());
     return {};
   }

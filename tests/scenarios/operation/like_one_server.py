@@ -81,6 +81,19 @@ def test_readiness_signals_and_local_tools(options, monkeypatch):
     cluster.stop()
 
 
+def test_a_damaged_in_sync_replica_does_not_block_the_start(options):
+    cluster, shape = Supervisor(options), ["--shards", 1, "--replicas", 1, "--target-sync-replicas", 1, "--min-sync-replicas", 1]
+    cluster.start(*shape).wait_for_shape(2)
+    eventually(lambda: cluster.connect()("SET", "key", "kept") == b"OK", 60, "the replica is in sync")
+    replica = max((1, 2), key=lambda node: cluster.connect(node).info()["role"])
+    eventually(lambda: list(cluster.directory.glob(f"node-{replica}/appendonlydir/*.base.*")), 60, "the replica has its files")
+    cluster.stop()
+    for path in cluster.directory.glob(f"node-{replica}/appendonlydir/*.base.*"):
+        path.write_text("damaged\n")
+    cluster.start(*shape).wait_for_shape(2)
+    eventually(lambda: cluster.connect()("GET", "key") == b"kept", 60, "the cluster serves")
+
+
 def test_a_damaged_replica_synchronises_again(options):
     cluster, shape = Supervisor(options), ["--shards", 1, "--replicas", 1]
     cluster.start(*shape).wait_for_shape(2)
