@@ -29,7 +29,6 @@ EvictionPool::Victim EvictionPool::Take(bool awaits_locked_keys) {
     while (!pool_.empty()) {
       const Candidate best = pool_.back();
       pool_.pop_back();
-      takes_left_ -= std::min<size_t>(takes_left_, 1);
       if (best.db >= keyspace_.database_count()) continue;
       if (keyspace_.IsLocked(best.db, best.slot)) {
         if (awaits_locked_keys && !is_random()) return {Found::kNotYet};
@@ -40,6 +39,7 @@ EvictionPool::Victim EvictionPool::Take(bool awaits_locked_keys) {
       if (!is_random() && Score(entry) < best.score) continue;  // it was used since it was sampled
       // The newest keys stay, unless several samplings have found no others.
       if (refills < kRefillsMax / 2 && IsRecent(best)) continue;
+      --takes_left_;
       return {Found::kYes, best.db, {entry.key(), best.hash, best.slot}};
     }
   }

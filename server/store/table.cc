@@ -320,7 +320,8 @@ EntryRef Table::RandomEntry(StoreContext& context) const {
 }
 
 size_t Table::SampleBucket(StoreContext& context, uint32_t& position, std::span<EntryRef> entries) const {
-  constexpr uint32_t kGoldenStride = 0x9e3779b9, kStridesAhead = 4;
+  // A linear congruential sequence is known ahead, so later buckets can be prefetched.
+  const auto next = [](uint32_t at) { return at * 1664525U + 1013904223U; };
   const auto bucket_at = [this](uint32_t at) -> const Bucket* {
     const BucketArray& array = ArrayOf(at);
     const auto index = resize_ != nullptr ? array.HomeOf(at) : static_cast<uint32_t>(uint64_t{at} * array.total() >> 32);
@@ -330,8 +331,8 @@ size_t Table::SampleBucket(StoreContext& context, uint32_t& position, std::span<
   const uint32_t window = (1U << entries.size()) - 1;
   size_t count = 0;
   for (int tries = 0; count == 0 && tries < kRandomTries; ++tries) {
-    const Bucket* bucket = bucket_at(position += kGoldenStride);
-    PrefetchLine(bucket_at(position + kStridesAhead * kGoldenStride));
+    const Bucket* bucket = bucket_at(position = next(position));
+    PrefetchLine(bucket_at(next(next(next(position)))));
     if (bucket == nullptr) continue;
     const uint32_t places = window << context.RandomBelow(Bucket::kPlaces);
     ForEachBit((places | places >> Bucket::kPlaces) & bucket->Used(), [&](uint32_t place) {

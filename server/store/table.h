@@ -87,7 +87,7 @@ class Table {
   // A random entry; null only when the table is empty. Every occupied place has the same chance.
   EntryRef RandomEntry(StoreContext& context) const;
   // Fills `entries` from one bucket as far as possible, prefetches them, and returns their number. It moves `position`
-  // on by a stride that spreads the calls evenly over the table.
+  // on to a pseudo-random one.
   size_t SampleBucket(StoreContext& context, uint32_t& position, std::span<EntryRef> entries) const;
   // One step of a walk through entries with an expiry: sets `found` to one of the next bucket that may have some, or to
   // null, and returns where to go on. Adds to `cost` as CollectDue does.
