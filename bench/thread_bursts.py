@@ -90,7 +90,7 @@ def run(ours: str, peer: str, options: argparse.Namespace) -> None:
         for _ in range(3 * options.rounds):
             requests = [load.request(chance) for _ in range(SOCKETS)]
             samples.append([subject.burst(requests, clock) / SOCKETS / load.pipeline for subject, clock in subjects])
-        one, two, serial, of_peer = map(statistics.median, zip(*samples))
+        one, two, serial, of_peer = (float(statistics.median(column)) for column in zip(*samples))
         serial_of_get = serial_of_get or serial
         cells = (one, two, one / two, serial, serial / serial_of_get, of_peer, serial / of_peer)
         print(f"| {load.command} | {load.pipeline} | {load.write_percent} % | {' | '.join(f'{cell:.2f}' for cell in cells)} |", flush=True)
