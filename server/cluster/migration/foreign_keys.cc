@@ -128,7 +128,7 @@ bool SlotImports::IsDropping(const cluster::SlotSet& slots) const {
 void SlotImports::DropLeftovers() {
   const cluster::SlotSet mine = cluster::KeptSlots(services_.cluster->core());
   // Without its nodes.conf, this node may have other hash prefixes than before. The slots then mean other keys.
-  const bool has_left_cluster = services_.cluster->core().nodes().size() == 1;
+  const bool has_left_cluster = services_.cluster->core().nodes().size() == 1 && mine.none();
   for (const auto& job : std::exchange(replicated_, {})) {
     if ((job->slots & ~mine).none() || has_left_cluster) {
       // The migration succeeded, and only the report of that was lost.
