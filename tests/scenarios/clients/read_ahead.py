@@ -68,7 +68,7 @@ def test_who_was_read_beside_an_endless_script_is_answered(options: argparse.Nam
         with in_one_turn(server):
             script.send("EVAL", "while true do end", 0)
             for client in others:
-                client.send("GET", "key")
+                client.send("GETDEL", "key")  # an I/O thread would execute a GET before the script
         replies = [client.read() for client in others]
         assert any(replies) and all(reply is None or reply.startswith(b"BUSY ") for reply in replies), replies
         equal(others[0]("SCRIPT", "KILL"), b"OK")

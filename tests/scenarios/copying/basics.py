@@ -270,12 +270,13 @@ def test_the_name_of_the_host_is_sent_with_tls(options):
             process = start_tool(
                 options.server,
                 "compare",
-                *sides(f"rediss://{host}:{listener.getsockname()[1]}", f"redis://127.0.0.1:{listener.getsockname()[1]}"),
+                *sides(f"rediss://{host}:{listener.getsockname()[1]}", f"redis://127.0.0.1:{free_port()}"),
             )
-            with pytest.raises(ssl.SSLError):  # it has no certificate
-                context.wrap_socket(listener.accept()[0], server_side=True)
+            for _ in range(2):  # the first connection looks for a cluster behind the port
+                with pytest.raises(ssl.SSLError):  # it has no certificate
+                    context.wrap_socket(listener.accept()[0], server_side=True)
             finish_tool(process, exit_code=3, says="TLS handshake")
-    equal(names, ["localhost", None])
+    equal(names, ["localhost", "localhost", None, None])
 
 
 def test_a_scan_follows_a_cluster(options):
