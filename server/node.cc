@@ -469,6 +469,8 @@ int Node::Run(const StartHooks& hooks) {
   hooks.loaded();
   if (!p.frontend.listeners().awaits_readiness()) p.frontend.listeners().LogReadiness();
   p.ready = true;
+  p.activity.Reset();
+  p.run_record.Start(*files_, p.config.dbfilename, UnixUs() / 1'000'000, p.activity);
   p.activity_collector.Start(p.services, {UnixUs() / 1000, MonotonicUs()});
   p.InformSystemd();
   TellSystemd(p.config, "READY=1");
@@ -482,7 +484,9 @@ int Node::Run(const StartHooks& hooks) {
 void Node::Exit(int code) {
   shell_->frontend.listeners().Close();  // a failed start must not leave its Unix socket behind
   SmallFiles& files = shell_->small_files;
-  files.pid.Run([](const FileWorker::Progress&) {
+  const bool marks_stop = code == 0 && !shell_->durability.disk_watch().hangs();
+  files.pid.Run([&record = shell_->run_record, marks_stop](const FileWorker::Progress&) {
+    if (marks_stop) record.MarkStopped();
     pid_file::Remove();
     return Error();
   });

@@ -11,6 +11,7 @@
 #include "server/net/stop_signals.h"
 #include "server/node.h"
 #include "server/parts.h"
+#include "server/process/run_record.h"
 #include "server/replication/copy/target_state.h"
 
 namespace tessera {
@@ -19,7 +20,8 @@ struct Node::Shell : Parts {
   Shell(config::Options& options, persistence::FileSystem& files);
 
   Monitoring monitoring;
-  ActivityCollector activity_collector;
+  ActivityCollector activity_collector{disk};
+  RunRecord run_record;
   Frontend frontend;
   OomScore oom_score;
   std::unique_ptr<StopSignals> signals;

@@ -1,6 +1,7 @@
 #include "server/base/clock.h"
 
 #include <ctime>
+#include <fstream>
 
 namespace tessera {
 namespace {
@@ -25,5 +26,11 @@ int64_t MonotonicUs() { return (kAheadNanos + SteadyNanos()) / 1000; }
 int64_t UnixUs() { return Nanos(CLOCK_REALTIME) / 1000; }
 int64_t ThreadUs() { return Nanos(CLOCK_THREAD_CPUTIME_ID) / 1000; }
 Now ReadClock() { return {.unix_ms = Nanos(CLOCK_REALTIME) / 1'000'000, .mono_us = MonotonicUs()}; }
+
+ProcessorWaits ReadProcessorWaits() {
+  int64_t running_ns = 0, waiting_ns = 0, count = 0;
+  std::ifstream("/proc/thread-self/schedstat") >> running_ns >> waiting_ns >> count;
+  return {waiting_ns / 1000, count};
+}
 
 }  // namespace tessera

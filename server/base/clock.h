@@ -21,6 +21,11 @@ int64_t MonotonicUs();
 int64_t UnixUs();
 // For how long this thread has had a processor. Takes a system call.
 int64_t ThreadUs();
+// For how long this thread has waited for a processor, and how often. Both are 0 if the kernel does not report them.
+struct ProcessorWaits {
+  int64_t us = 0, count = 0;
+};
+ProcessorWaits ReadProcessorWaits();
 
 // MonotonicUs for callers that need it several times a microsecond. It reads the system's clock only after about a
 // microsecond of processor ticks. That clock costs a tenth of a small command, and waits for all instructions in

@@ -89,9 +89,9 @@ size_t HeldRequests::Count(Reason reason) const {
   return count;
 }
 
-bool HeldRequests::WaitsFor(const Session& session, Reason reason) const {
+std::optional<Reason> HeldRequests::ReasonOf(const Session& session) const {
   const auto place = requests_.find(session.id);
-  return place != requests_.end() && place->second.queue->first.reason == reason;
+  return place != requests_.end() ? std::optional(place->second.queue->first.reason) : std::nullopt;
 }
 
 void HeldRequests::Forget(Session& session) {

@@ -63,7 +63,8 @@ class HeldRequests {
   // Release has nothing to do.
   bool is_idle() const { return requests_.empty() && overdue_.empty(); }
   size_t Count(Obstacle::Reason reason) const;
-  bool WaitsFor(const Session& session, Obstacle::Reason reason) const;
+  std::optional<Obstacle::Reason> ReasonOf(const Session& session) const;
+  bool WaitsFor(const Session& session, Obstacle::Reason reason) const { return ReasonOf(session) == reason; }
   uint64_t retries() const { return retries_; }
 
  private:

@@ -22,6 +22,7 @@ class ByteStream;
 struct CommandRow;
 struct Draws;
 struct OffloadJob;
+class ReplyBarrier;
 class Session;
 
 // What a session asks of the socket behind it. All calls only note the wish; the connection acts at the end of the
@@ -52,6 +53,9 @@ class SessionLink {
   static constexpr uint64_t kAllChanges = UINT64_MAX;
   virtual void SubmitReply(size_t /*bytes*/, uint64_t /*position*/) {}
   virtual Figures figures() const = 0;
+  // Why the next reply is late: the ReplyBarrier::Conditions that it waits for, or other nodes on proxy-port.
+  virtual uint8_t UnmetConditions(const ReplyBarrier& /*barrier*/) const { return 0; }
+  virtual bool AwaitsShards() const { return false; }
   // The output that the socket has taken, and that the peer has not received yet.
   virtual size_t BytesInFlight() const { return 0; }
   // For a command that talks to the client by itself, as the script debugger does. Null without a client's socket.

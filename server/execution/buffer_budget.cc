@@ -130,6 +130,7 @@ void BufferBudget::Drop(const BufferHolder& holder) {
   ++(holder.kind == kSnapshot ? stats_.dropped_snapshots
      : holder.kind == kSender ? stats_.client_query_buffer_limit_disconnections
                               : stats_.client_output_buffer_limit_disconnections);
+  if (holder.kind == kReplica || holder.kind == kNewReplica) ++stats_.dropped_replicas;
   holder.drop();
 }
 

@@ -1,12 +1,16 @@
 #include "server/execution/command_accounting.h"
 
+#include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
+#include "server/acl/users.h"
 #include "server/execution/blocked_keys.h"
 #include "server/execution/dispatcher.h"
+#include "server/execution/route.h"
 #include "server/execution/tracking.h"
 #include "server/records/slowlog.h"
 #include "server/rows/command_table.h"
 #include "server/rows/request_keys.h"
+#include "server/rows/upkeep.h"
 
 namespace tessera {
 namespace {
@@ -22,27 +26,83 @@ void CountHotKeys(const CommandContext& context, int64_t duration_us, size_t rep
   services.key_usage.hot_keys.Add(keys, slot, cost, services.keyspace.RandomBelow(UINT32_MAX), context.now.unix_ms);
 }
 
+// The entry node repeats such a request, and records a failure if it gives up.
+bool IsHandledByEntryNode(std::string_view code) {
+  using enum ErrorKind;
+  return code == kCrossShardError ||
+         IsErrorOf(code, kMoved, kAsk, kTryAgain, kNoScript, kClusterDown, kLoading, kMasterDown, kUnblocked);
+}
+
+// In AUTH user password, or HELLO 3 AUTH user password. An unknown name may be a password in the wrong place.
+std::string_view UserOfFailedLogin(const CommandContext& context) {
+  const Argv argv = context.argv;
+  const std::string_view name = argv.size() > 4 ? argv[3] : argv.size() == 3 ? argv[1] : "default";
+  return context.services.users.Find(name) != nullptr ? name : "(unknown)";
+}
+
+// The entries of a queue or a stream and the answers of a sketch are needed only once.
+bool IsCacheable(const CommandTable& commands, const CommandRow& row) {
+  constexpr Group kGroups[] = {Group::kString, Group::kHash, Group::kSet, Group::kSortedSet};
+  if (!row.has(kReadOnly)) return false;
+  return row.group == Group::kModule ? commands.ModuleOf(row) == "ReJSON" : std::ranges::count(kGroups, row.group) != 0;
+}
+
 }  // namespace
+
+[[gnu::noinline]] void RecordClientError(const Services& services, const Session& session,
+                                         ClientErrors::Occurrence error) {
+  if (session.kind != SessionKind::kNormal || session.id == 0 || session.id == services.activity.restore_client_id)
+    return;
+  if (session.is_forwarded() && IsHandledByEntryNode(error.code)) return;
+  if (error.user.empty() && session.logged_in()) error.user = session.user->name();
+  error.client = session.peer;
+  services.activity.errors.Add(services.commands, error, services.dispatcher.last_us());
+}
+
+void RecordUncommitted(const Services& services, const Session& session, size_t replies) {
+  constexpr std::string_view kCode = "UNCOMMITTED";
+  for (size_t i = 0; i < replies; ++i) {
+    services.dispatcher.CountError(kCode);
+    RecordClientError(services, session, {.code = kCode, .has_run = true});
+  }
+}
 
 void RejectCommand(Services& services, Session& session, const CommandRow* row, protocol::ReplyWriter& reply,
                    std::string_view error) {
   if (row != nullptr) AddToStatistics(services, session, *row, {.rejected = 1});
   reply.Error(error);
   services.dispatcher.CountError(reply.last_error_code());
+  // Libraries try the newest subcommands of CLIENT on each connection.
+  if (row == nullptr && error.ends_with("Try CLIENT HELP.")) return;
+  const bool is_unknown = row == nullptr && IsErrorOf(error, ErrorKind::kUnknownCommand, ErrorKind::kUnknownSubcommand);
+  RecordClientError(services, session, {is_unknown ? kUnknownCommandFailure : reply.last_error_code(), row});
 }
 
 [[gnu::noinline]] void RecordFailure(const CommandContext& context, bool is_new) {
   AddToStatistics(context.services, context.session, context.row, {.failed = 1});
-  if (is_new)
-    context.services.dispatcher.CountError(context.reply.last_error_code(), context.row.group == Group::kScripting);
+  const std::string_view code = context.reply.last_error_code();
+  if (is_new) context.services.dispatcher.CountError(code, context.row.group == Group::kScripting);
+  const bool is_login = context.row.has(kNoAuth) && IsErrorOf(code, ErrorKind::kWrongPass);
+  RecordClientError(
+      context.services, context.session,
+      {.code = code, .command = &context.row, .user = is_login ? UserOfFailedLogin(context) : "", .has_run = true});
 }
 
-// A script has the time of its commands, but the commands of a transaction have their own.
 [[gnu::noinline]] void RecordStall(const CommandContext& context, const Session& client, int64_t duration_us) {
-  if (duration_us < ActivityLog::kStallUs || &context.session != &client) return;
+  if (duration_us < RequestSampler::kSlowUs) return;
   ActivityLog& activity = context.services.activity;
-  if (context.row.has(kTransactionControl)) return activity.AddEnclosingStall(duration_us, &context.row);
-  activity.AddStall(duration_us, &context.row);
+  const CommandRow& row = context.row;
+  const int64_t thread_us = ThreadUs(), cpu_us = std::clamp<int64_t>(thread_us - activity.cpu_mark_us, 0, duration_us);
+  AddToStatistics(context.services, row, {.interrupted_usec = duration_us - cpu_us});
+  // A script has the time of its commands, but the commands of a transaction have their own.
+  if (&context.session != &client) return;
+  if (client.transaction.running == 0) activity.cpu_mark_us = thread_us;
+  if (duration_us < ActivityLog::kStallUs) return;
+  // Any command can be interrupted by the host. Only those of operators, such as DEBUG SLEEP, block without CPU time.
+  const bool may_block = row.has(kAdmin) && !IsUpkeep(context.services.commands, row);
+  const CommandRow* culprit = may_block || cpu_us >= ActivityLog::kStallUs / 2 ? &row : nullptr;
+  if (row.has(kTransactionControl)) return activity.AddEnclosingStall(duration_us, cpu_us, culprit);
+  activity.AddStall(duration_us, cpu_us, culprit);
 }
 
 [[gnu::noinline]] void SampleCommand(const CommandContext& context, const Session& client,
@@ -52,7 +112,7 @@ void RejectCommand(Services& services, Session& session, const CommandRow* row, 
   // As in RecordStall, each microsecond belongs to one command.
   if (&context.session != &client || context.row.has(kTransactionControl)) duration_us = 0;
   const bool is_slow = duration_us >= RequestSampler::kSlowUs;
-  if (!is_due && !is_slow) return;
+  if ((!is_due && !is_slow) || IsUpkeep(context.services.commands, context.row)) return;
 
   const auto cut = [](std::string_view text) { return text.substr(0, RequestSampler::kTextBytesMax); };
   RequestSampler::Sample& sample = activity.sampler.Next();
@@ -60,6 +120,7 @@ void RejectCommand(Services& services, Session& session, const CommandRow* row, 
   sample.duration_us = duration_us;
   sample.weight = is_slow ? 1 : weight;
   sample.db = context.session.db;
+  sample.is_cacheable = IsCacheable(context.services.commands, context.row);
   sample.user = cut(client.user->name());
   sample.client = client.peer;
   if (!client.name.empty()) sample.client.append(" ").append(cut(client.name));

@@ -29,7 +29,7 @@ inline int CountCommandObservers(const Services& services, const Session& client
 
 struct Tally {
   uint64_t calls = 0, failed = 0, rejected = 0;
-  int64_t usec = 0;
+  int64_t usec = 0, interrupted_usec = 0;
   std::optional<int64_t> latency_us = {};  // of each call, if it was measured
 };
 
@@ -41,6 +41,7 @@ struct Tally {
   command.failed_calls += tally.failed;
   command.rejected_calls += tally.rejected;
   command.usec += tally.usec;
+  command.interrupted_usec += tally.interrupted_usec;
   if (tally.latency_us && services.config.latency_tracking) command.latency.Add(*tally.latency_us, tally.calls);
 }
 [[gnu::always_inline]] inline void AddToStatistics(Services& services, Session& session, const CommandRow& row,
@@ -52,6 +53,12 @@ struct Tally {
 // Replies with the error in place of the command, and counts both. `row` is null if the command is unknown.
 void RejectCommand(Services& services, Session& session, const CommandRow* row, protocol::ReplyWriter& reply,
                    std::string_view error);
+
+// For the status. It ignores the errors that no client sees: those inside scripts, and the refusals that proxy-port
+// handles.
+void RecordClientError(const Services& services, const Session& session, ClientErrors::Occurrence error);
+// For the held replies that were replaced by errors.
+void RecordUncommitted(const Services& services, const Session& session, size_t replies);
 
 // For a client's command that was slow, or that RequestSampler::Count has found to be due.
 void SampleCommand(const CommandContext& context, const Session& client, std::span<const std::string_view> argv,

@@ -36,7 +36,10 @@ class HeldOutput {
 
   // As of the last call of Sendable.
   bool empty() const { return holds_.empty(); }
-  size_t replies() const;  // those that were submitted one by one
+  size_t replies() const;                                              // those that were submitted one by one
+  ReplyBarrier::Conditions Unmet(const ReplyBarrier& barrier) const {  // for the first reply
+    return empty() ? 0 : barrier.Unmet(holds_.front().conditions, holds_.front().dependency);
+  }
 
   // Replaces the replies that wait for a failed condition by errors.
   struct Failure {

@@ -19,6 +19,7 @@
 #include "server/net/keep_alive.h"
 #include "server/net/tls.h"
 #include "server/proxy/proxy.h"
+#include "server/records/activity_log.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/scripting/scripts.h"
@@ -114,6 +115,9 @@ void Frontend::StartTlsHandshake(Listeners::Listener listener, int fd, const std
     StartQueuedHandshakes();
     if (outcome.stream != nullptr) return Accept({outcome.fd, outcome.stream, ip, port, listener});
     log::Warning("Error accepting a client connection: {} (addr={})", outcome.error, Bracketed(ip, port));
+    // A TCP health check connects, and closes without a handshake.
+    if (outcome.has_received)
+      services_.activity.errors.Add(services_.commands, {.code = kHandshakeFailure, .client = ip}, loop_.now().mono_us);
   });
 }
 

@@ -16,6 +16,7 @@
 #include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
 #include "server/execution/buffer_budget.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/offload/offloads.h"
 #include "server/frontend/frontend.h"
@@ -389,6 +390,7 @@ void Connection::SwitchToDataPort() {
   assert(!protocol_error.empty());
   log::Verbose("Protocol error from client {} ({}): {}", session_.id, session_.peer, protocol_error);
   session_.reply.Error("ERR " + protocol_error);
+  RecordClientError(frontend_.services(), session_, {kProtocolFailure});
   CloseAfterReply();
   return input.bytes.size();
 }
@@ -421,6 +423,8 @@ void Connection::Resume() {
     self->Watch();
   });
 }
+
+bool Connection::AwaitsShards() const { return proxy_ != nullptr && proxy_->has_requests() && !socket_full_; }
 
 SessionLink::Figures Connection::figures() const {
   return {.fd = closed_ ? -1 : fd(),

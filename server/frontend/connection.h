@@ -89,6 +89,8 @@ class Connection final : public SessionLink,
   bool can_repeat_request() const override { return true; }
   void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
+  uint8_t UnmetConditions(const ReplyBarrier& barrier) const override { return held_.Unmet(barrier); }
+  bool AwaitsShards() const override;
   size_t BytesInFlight() const override;
   ByteStream* stream() override { return stream_.get(); }
   void BecomeLinkFrom(std::string_view node_id) override;

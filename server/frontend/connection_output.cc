@@ -9,6 +9,7 @@
 #include "server/clients/client_limits.h"
 #include "server/config/config.h"
 #include "server/execution/buffer_budget.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/frontend/connection.h"
@@ -59,7 +60,7 @@ void Connection::SubmitReply(size_t bytes, uint64_t position) {
       session_.executing ? HeldOutput::Failure{.must_close = true} : held_.Fail(frontend_.services().barrier, session_);
   if (failure.must_close) return CloseNow(reason);
   if (failure.replaced == 0) return;
-  for (size_t i = 0; i < failure.replaced; ++i) frontend_.services().dispatcher.CountError("UNCOMMITTED");
+  RecordUncommitted(frontend_.services(), session_, failure.replaced);
   if (reads_slowly_) Resume();
 }
 
@@ -190,6 +191,7 @@ bool Connection::OutputFull() {
   }
   if (!over || closed_) return;
   ++frontend_.services().stats.client_output_buffer_limit_disconnections;
+  if (session_.kind == SessionKind::kReplica) ++frontend_.services().stats.dropped_replicas;
   log::Warning("Closing client {} ({}): {} bytes of unread replies exceed client-output-buffer-limit", session_.id,
                session_.peer, used);
   CloseNow("output buffer limit");

@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <utility>
 
 #include "server/acl/users.h"
+#include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_migration.h"
 #include "server/config/options.h"
 #include "server/durability/durability.h"
 #include "server/execution/server_state.h"
@@ -15,23 +18,55 @@
 #include "server/replication/copy/target_state.h"
 #include "server/replication/replication.h"
 #include "server/store/large_keys.h"
+#include "server/threads/disk_thread.h"
 
 namespace tessera {
 namespace {
+
+bool IsImporting(const Services& services) {
+  const auto is_running = [](const auto& job) { return !job->ended(); };
+  return services.clients.Find(services.activity.restore_client_id) != nullptr ||
+         copy::TargetState(services.keyspace).is_active() ||
+         (services.cluster != nullptr && std::ranges::any_of(services.cluster->migrations().entries(), is_running));
+}
+
+// An import runs as fast as it can, and so do the replicas that repeat it. That matters only if they have clients.
+bool IsBusyByDesign(const Services& services, Now now) {
+  constexpr int64_t kImportRequestsMax = 1000, kReplicaRequestsMax = 20;
+  const ActivityLog& log = services.activity;
+  if (services.clients.Find(log.restore_client_id) != nullptr) return true;
+  if (log.HasImportedLately(now.mono_us)) return log.requests_per_s < kImportRequestsMax;
+  return services.replication.is_replica() && log.requests_per_s < kReplicaRequestsMax;
+}
+
+std::set<std::string> FailedNodes(const Services& services) {
+  std::set<std::string> failed;
+  if (services.bus == nullptr) return failed;
+  for (const cluster::NodeView* node : services.bus->core().all_nodes()) {
+    const cluster::Endpoint& endpoint = node->endpoint;
+    if (node->is(cluster::kFail))
+      failed.insert(fmt::format("{}:{}", endpoint.ip, endpoint.port != 0 ? endpoint.port : endpoint.tls_port));
+  }
+  return failed;
+}
 
 LastHour::Step ReadCounters(const Services& services, Now now) {
   const Stats& stats = services.stats;
   LastHour::Step totals = {};
   const auto add = [&totals](LastHour::Measure measure, auto count) { totals[measure] += static_cast<int64_t>(count); };
   add(LastHour::kCoveredMs, now.mono_ms());
-  add(LastHour::kRequests, services.activity.sampler.commands());
+  add(LastHour::kRequests, services.activity.CountRequests());
   add(LastHour::kCalls, stats.commands_processed);
   add(LastHour::kCommandUs, stats.eventloop_commands_us);
   add(LastHour::kHits, stats.keyspace_hits);
   add(LastHour::kMisses, stats.keyspace_misses);
   add(LastHour::kEvictions, stats.evicted_keys);
   add(LastHour::kRefusedConnections, stats.rejected_connections);
-  add(LastHour::kDroppedClients, stats.client_output_buffer_limit_disconnections);
+  add(LastHour::kDroppedClients, stats.client_output_buffer_limit_disconnections - stats.dropped_replicas);
+  add(LastHour::kDroppedReplicas, stats.dropped_replicas);
+  add(LastHour::kOversizedClients, stats.client_query_buffer_limit_disconnections + stats.evicted_clients);
+  add(LastHour::kErrors, services.activity.errors.failures());
+  for (const ClientWaits::Times& times : services.activity.waits.by_cause) add(LastHour::kWaitUs, times.total_us);
   for (const std::string_view code : {"OOM", "MISCONF", "NOREPLICAS"})
     if (const auto errors = stats.errors.find(code); errors != stats.errors.end())
       add(LastHour::kRefusedWrites, errors->second);
@@ -46,7 +81,7 @@ void MarkCommands(const Stats& stats, Now now, ActivityLog& log) {
   log.newer_mark.mono_us = now.mono_us;
   for (const auto& [row, counts] : stats.per_command)
     if (auto& mark = log.newer_mark.commands[row]; mark.calls != counts.calls)
-      mark = {counts.calls, counts.usec, counts.latency.Coarsened()};
+      mark = {counts.calls, counts.usec, counts.interrupted_usec, counts.latency.Coarsened()};
 }
 
 void CheckLargeKeys(store::Keyspace& keyspace) {
@@ -78,6 +113,12 @@ void UpdateHistory(const Services& services, Now now) {
   step[LastHour::kMemory] = static_cast<int64_t>(services.memory.Estimate());
   step[LastHour::kKeysWithoutTtl] = CountKeysWithoutTtl(services);
   log.history.Add(now.unix_s(), step);
+  log.requests.Add(now.mono_us / 1'000'000, step[LastHour::kRequests]);
+  if (!services.server_state.is_loading() && IsImporting(services)) log.imported_us = now.mono_us;
+  // Imported keys are no leak.
+  if (log.HasImportedLately(now.mono_us))
+    for (LastHour::Step& earlier : log.history.steps)
+      earlier[LastHour::kKeysWithoutTtl] = step[LastHour::kKeysWithoutTtl];
 }
 
 ActivityCollector::State ActivityCollector::State::Of(const Services& services) {
@@ -87,18 +128,22 @@ ActivityCollector::State ActivityCollector::State::Of(const Services& services) 
                          : "",
           .slots = services.cluster != nullptr ? static_cast<int64_t>(services.cluster->core().me().slot_count) : 0,
           .is_copy_target = copy::TargetState(services.keyspace).is_active(),
+          .restore_client_id = services.activity.restore_client_id,
+          .failed_nodes = FailedNodes(services),
           .user_changes = services.users.changes()};
 }
 
 void ActivityCollector::Start(const Services& services, Now now) {
   ActivityLog& log = services.activity;
-  log.Reset();
   log.AddEvent("Started Tessera " TESSERA_VERSION);
-  log.copy_written_us = second_began_us_ = now.mono_us;
+  log.copy_written_us = second_began_us_ = last_cron_us_ = now.mono_us;
+  log.cpu_mark_us = cpu_mark_us_ = cpu_before_second_us_ = ThreadUs();
+  waits_before_second_ = ReadProcessorWaits();
   services.options.OnEachChange(
       [&log](std::string_view name) { log.AddEvent(std::string("Changed the option ").append(name)); });
   UpdateHistory(services, now);
   state_ = State::Of(services);
+  has_role_ = !state_.primary.empty();
   has_started_ = true;
 }
 
@@ -108,6 +153,11 @@ void ActivityCollector::Cron(const Services& services, Now now) {
   ActivityLog& log = services.activity;
   const bool is_loading = services.server_state.is_loading();
   const int64_t longest_us = std::exchange(longest_iteration_us_, 0);
+  // A process that is stopped while it sleeps has no long iteration. Only its timers are late.
+  const int64_t late_us = now.mono_us - std::exchange(last_cron_us_, now.mono_us) - kCronMs * 1000;
+  if (counts_stalls_ && !is_loading && late_us >= 2 * ActivityLog::kStallUs && longest_us < late_us / 2)
+    log.AddEnclosingStall(late_us, ThreadUs() - cpu_mark_us_, nullptr);
+  wait_sampler_.Cron(services, now.mono_us);
   if (std::exchange(counts_stalls_, !is_loading) && !log.history.steps.empty()) {
     LastHour::Step peaks = {};
     peaks[LastHour::kLongestIterationUs] = longest_us;
@@ -116,23 +166,92 @@ void ActivityCollector::Cron(const Services& services, Now now) {
     log.history.Add(log.history.last_s, peaks);
   }
   if (now.mono_us - second_began_us_ < kSecondUs) return;
-  const int64_t requests = log.sampler.commands() - std::exchange(requests_before_second_, log.sampler.commands());
-  log.requests_per_s = requests * kSecondUs / (now.mono_us - std::exchange(second_began_us_, now.mono_us));
+  const int64_t elapsed_us = now.mono_us - std::exchange(second_began_us_, now.mono_us);
+  const int64_t requests = log.CountRequests() - std::exchange(requests_before_second_, log.CountRequests());
+  log.requests_per_s = std::max<int64_t>(requests, 0) * kSecondUs / elapsed_us;
+  if (is_loading) log.imported_us = now.mono_us;
   log.sampler.BeginSecond();
   UpdateHistory(services, now);
   MarkCommands(services.stats, now, log);
+  MeasureMainThread(services, now, elapsed_us);
+  MeasureDisk(services, now);
   if (is_loading) return;
   CheckLargeKeys(services.keyspace);
   State state = State::Of(services);
   NoteChanges(state, log);
   // Keys that come with a role or with slots are no leak.
-  if (state.primary != state_.primary || (state.slots > state_.slots && state_.slots != 0))
+  const bool has_migrated = services.cluster != nullptr && !services.cluster->migrations().entries().empty();
+  if (state.primary != state_.primary || (state.slots > state_.slots && (state_.slots != 0 || has_migrated)))
     for (LastHour::Step& step : log.history.steps) step[LastHour::kKeysWithoutTtl] = CountKeysWithoutTtl(services);
   state_ = std::move(state);
 }
 
-void ActivityCollector::NoteChanges(const State& state, ActivityLog& log) const {
+[[gnu::noinline]] void ActivityCollector::MarkCpuTime(int64_t iteration_us, ActivityLog& log) {
+  log.cpu_mark_us = ThreadUs();
+  const int64_t cpu_us = log.cpu_mark_us - std::exchange(cpu_mark_us_, log.cpu_mark_us);
+  unmarked_us_ = 0;
+  if (iteration_us >= ActivityLog::kStallUs && counts_stalls_) log.AddEnclosingStall(iteration_us, cpu_us, nullptr);
+}
+
+void ActivityCollector::MeasureMainThread(const Services& services, Now now, int64_t elapsed_us) {
+  // Processes that share a processor always wait a little. Clients notice only long waits.
+  constexpr int64_t kLongWaitUs = 5000;
+  const int64_t now_s = now.mono_us / 1'000'000, seconds = elapsed_us / 1'000'000, thread_us = ThreadUs();
+  const int64_t cpu_us = thread_us - std::exchange(cpu_before_second_us_, thread_us);
+  const ProcessorWaits waits = ReadProcessorWaits(), before = std::exchange(waits_before_second_, waits);
+  const int64_t waited_us = before.count == 0 ? 0 : std::max<int64_t>(waits.us - before.us, 0);
+  ActivityLog::MainThread& thread = services.activity.main_thread;
+  thread.cpu_us.Add(now_s, cpu_us);
+  if (IsBusyByDesign(services, now)) return;
+  const bool is_never_idle = cpu_us + waited_us >= elapsed_us * 85 / 100;
+  const bool waits_long = waited_us >= elapsed_us / 4 && waited_us >= (waits.count - before.count) * kLongWaitUs;
+  if (waited_us > cpu_us && (is_never_idle || waits_long)) {
+    thread.starved_s.Add(now_s, seconds);
+    thread.starved_us.Add(now_s, waited_us);
+  } else if (is_never_idle) {
+    thread.busy_s.Add(now_s, seconds);
+  }
+}
+
+// A volume that hangs blocks this call too, so it runs on the disk's thread.
+void ActivityCollector::MeasureDisk(const Services& services, Now now) {
+  constexpr int64_t kEveryUs = 5'000'000;
+  ActivityLog& log = services.activity;
+  if (!services.config.appendonly && services.config.save.empty()) {
+    log.disk_bytes = log.free_disk_bytes = 0;
+    return;
+  }
+  if (now.mono_us < measure_disk_at_us_) return;
+  measure_disk_at_us_ = INT64_MAX;
+  const auto space = std::make_shared<std::filesystem::space_info>();
+  const auto measure = [space] {
+    std::error_code error;
+    if (const auto measured = std::filesystem::space(".", error); !error) *space = measured;
+  };
+  disk_.Run(measure, [this, &log, space, next_us = now.mono_us + kEveryUs] {
+    log.disk_bytes = static_cast<int64_t>(space->capacity);
+    log.free_disk_bytes = static_cast<int64_t>(space->available);
+    measure_disk_at_us_ = next_us;
+  });
+}
+
+void ActivityCollector::NoteFailedNodes(const State& state, ActivityLog& log) const {
+  constexpr size_t kNamedMax = 3;
+  size_t count = 0;
+  for (const std::string& node : state.failed_nodes) {
+    if (state_.failed_nodes.contains(node)) continue;
+    log.AddRepetition(RepeatedEvent::kNodeFailure, node);
+    log.AddEvent(++count <= kNamedMax ? fmt::format("The node {} failed", node) : "Another node failed");
+  }
+}
+
+void ActivityCollector::NoteChanges(const State& state, ActivityLog& log) {
+  NoteFailedNodes(state, log);
+  if (state.restore_client_id != state_.restore_client_id) log.AddEvent("A restore connected");
+  has_role_ |= state_.slots != 0;
   if (state.primary != state_.primary) {
+    const bool has_other_role = state.primary.empty() || state_.primary.empty();
+    if (std::exchange(has_role_, true) && has_other_role) log.AddRepetition(RepeatedEvent::kRoleChange);
     log.AddEvent(state.primary.empty() ? "Failover: took over from " + state_.primary
                                        : "Became a replica of " + state.primary);
   } else if (state.slots != state_.slots) {

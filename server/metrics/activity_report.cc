@@ -8,16 +8,18 @@
 
 #include "server/clients/clients.h"
 #include "server/config/options.h"
-#include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
 #include "server/metrics/activity_collector.h"
 #include "server/metrics/memory_profiler.h"
+#include "server/metrics/wait_sampler.h"
+#include "server/net/tls.h"
 #include "server/records/slowlog.h"
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/replication.h"
 #include "server/rows/command_table.h"
+#include "server/rows/upkeep.h"
 
 namespace tessera {
 namespace {
@@ -42,7 +44,8 @@ void AddCommands(const Services& services, Now now, status::NodeActivity& report
     const bool is_replicated = services.replication.is_replica() && row->has(kWrite | kTransactionControl);
     if (counts.calls <= before.calls || is_replicated) continue;
     report.commands.push_back({ShownNameOf(services.commands, *row), static_cast<int64_t>(counts.calls - before.calls),
-                               counts.usec - before.usec, counts.latency.PercentileSince(before.latency, 99)});
+                               counts.usec - before.usec, counts.latency.PercentileSince(before.latency, 99),
+                               counts.interrupted_usec - before.interrupted_usec, IsUpkeep(services.commands, *row)});
   }
 }
 
@@ -53,6 +56,7 @@ class SampleSums {
     status::Share& sum = sums_[{db, name}];
     if (sum.samples++ == 0 && is_visible) sum.name = name;
     sum.requests_per_s += sample.weight;
+    sum.uncacheable_samples += sample.is_cacheable ? 0 : 1;
     sum.usec_per_s += sample.weight * sample.duration_us;
   }
 
@@ -64,8 +68,8 @@ class SampleSums {
     std::vector<status::Share> shares;
     for (auto at = ranked.begin(); at != ranked.end() && shares.size() < kReportedItems; ++at) {
       const status::Share& sum = *at->second;
-      shares.push_back(
-          {sum.name, sum.samples, sum.requests_per_s * 1'000'000 / span_us, sum.usec_per_s * 1'000'000 / span_us});
+      shares.push_back({sum.name, sum.samples, sum.requests_per_s * 1'000'000 / span_us,
+                        sum.usec_per_s * 1'000'000 / span_us, sum.uncacheable_samples});
     }
     return shares;
   }
@@ -127,47 +131,87 @@ void AddSlowLog(const Services& services, const Viewer& viewer, status::NodeActi
   }
 }
 
-// Empty if the client is not blocked, or is counted among the held requests.
-std::string_view AwaitedBy(const Session& session) {
-  switch (session.blocked.kind) {
-    case BlockKind::kKeys:
-      return "data, as with BLPOP";
-    case BlockKind::kWait:
-    case BlockKind::kWaitAof:
-      return "WAIT or WAITAOF";
-    case BlockKind::kProxy:
-      return "other shards";
-    case BlockKind::kShutdown:
-    case BlockKind::kFreeing:
-    case BlockKind::kExternal:
-      return "a command in the background";
-    default:
-      return {};
+void AddErrors(const Services& services, int64_t now_s, const Viewer& viewer, status::NodeActivity& report) {
+  const ActivityLog& log = services.activity;
+  report.requests = log.requests.Sum(now_s);
+  report.recent_requests = log.requests.Sum(now_s, status::kRecentSeconds);
+  report.failures = log.errors.recent_failures().Sum(now_s);
+  report.recent_failures = log.errors.recent_failures().Sum(now_s, status::kRecentSeconds);
+  report.failure_seconds = log.errors.recent_failures().CountSeconds(now_s);
+  for (const ClientErrors::Entry& entry : log.errors.entries()) {
+    if (entry.effect == ClientErrors::Effect::kNone || entry.counts.Sum(now_s) == 0) continue;
+    report.errors.push_back({.code = entry.code,
+                             .command = entry.command != nullptr ? ShownNameOf(services.commands, *entry.command) : "",
+                             .user = viewer.sees_clients() ? entry.user : "",
+                             .client = viewer.sees_clients() ? entry.last_client : "",
+                             .count = entry.counts.Sum(now_s),
+                             .recent = entry.counts.Sum(now_s, status::kRecentSeconds),
+                             .seconds = entry.counts.CountSeconds(now_s),
+                             .is_routine = entry.effect == ClientErrors::Effect::kRoutine});
   }
+}
+
+void AddWaitTimes(const ClientWaits& waits, int64_t now_s, status::NodeActivity& report) {
+  for (size_t cause = 0; cause < ClientWaits::kCauseCount; ++cause) {
+    const ClientWaits::Times& times = waits.by_cause[cause];
+    if (times.waited_us.Sum(now_s) == 0) continue;
+    report.wait_times.push_back({.cause = std::string(ClientWaits::kNames[cause]),
+                                 .usec = times.waited_us.Sum(now_s),
+                                 .recent_usec = times.waited_us.Sum(now_s, status::kRecentSeconds),
+                                 .stuck_usec = times.stuck_us.Sum(now_s),
+                                 .seconds = times.waited_us.CountSeconds(now_s),
+                                 .longest_usec = times.longest_us});
+  }
+}
+
+void AddSaturation(const Services& services, int64_t now_s, status::NodeActivity& report) {
+  const ActivityLog& log = services.activity;
+  report.recent_cpu_usec = log.main_thread.cpu_us.Sum(now_s - 1, status::kRecentSeconds);
+  report.busy_s = log.main_thread.busy_s.Sum(now_s);
+  report.starved_s = log.main_thread.starved_s.Sum(now_s);
+  report.starved_usec = log.main_thread.starved_us.Sum(now_s);
+  report.disk_bytes = log.disk_bytes;
+  report.free_disk_bytes = log.free_disk_bytes;
+  if (!Tls::Wanted(services.config)) return;
+  // The authorities are left out, because a bundle often holds some that nobody uses.
+  const Tls::Certificates& certificates = services.tls.certificates();
+  report.certificates = {{"tls-cert-file", certificates.server.expires_s},
+                         {"tls-client-cert-file", certificates.client.expires_s}};
+  std::erase_if(report.certificates, [](const status::Quantity& certificate) { return certificate.amount == 0; });
+}
+
+void AddPast(const Services& services, Now now, status::NodeActivity& report) {
+  constexpr int64_t kFlushAgeUsMax = 300'000'000;
+  const ActivityLog& log = services.activity;
+  for (const ActivityLog::Event& event : log.events()) report.events.push_back({event.unix_s, event.count, event.text});
+  for (const ActivityLog::Stall& stall : log.stalls())
+    report.stalls.push_back({.unix_s = stall.unix_s,
+                             .usec = stall.duration_us,
+                             .command = stall.command != nullptr ? ShownNameOf(services.commands, *stall.command) : "",
+                             .interrupted_usec = stall.duration_us - stall.cpu_us});
+  for (size_t kind = 0; kind < std::size(kRepetitionNames); ++kind)
+    if (const auto repeats = log.MostRepeats(static_cast<RepeatedEvent>(kind), now.unix_s()); repeats.count != 0)
+      report.repetitions.push_back({std::string(kRepetitionNames[kind]), repeats.subject, repeats.count});
+  if (now.mono_us - log.last_flush.mono_us > kFlushAgeUsMax) return;
+  report.flushed_keys = static_cast<int64_t>(log.last_flush.keys);
+  report.hits_since_flush = static_cast<int64_t>(services.stats.keyspace_hits - log.last_flush.hits_before);
+  report.misses_since_flush = static_cast<int64_t>(services.stats.keyspace_misses - log.last_flush.misses_before);
 }
 
 void AddClients(const Services& services, Now now, const Viewer& viewer, status::NodeActivity& report) {
   constexpr size_t kStuckBytesMin = 256 << 10, kBacklogBytesMin = 16 << 20;
   constexpr int64_t kStuckUs = 2'000'000;
-  using enum Obstacle::Reason;
-  const HeldRequests& held = services.clients.held();
-  std::map<std::string_view, size_t> waits = {
-      {"a pause or a failover", held.Count(kPause)},
-      {"the disk", held.Count(kDisk) + held.Count(kSave) + held.Count(kValues)},
-      {"a slot migration", held.Count(kMigrate) + held.Count(kHandOver) + held.Count(kScript)},
-      {"a transaction across shards", held.Count(kLock) + held.Count(kClaim)},
-      {"a sync, the replicas or the lease", services.barrier.CountHeldReplies()}};
+  std::map<std::string_view, int64_t> waits;
   const Session* slowest = nullptr;
   for (const auto& [id, session] : services.clients.all()) {
-    if (session->is_blocked()) ++waits[AwaitedBy(*session)];
+    if (const auto cause = CauseOfWait(services, *session)) ++waits[ClientWaits::kNames[*cause]];
     const size_t bytes = session->out.size();
     if (bytes < kStuckBytesMin || session->kind != SessionKind::kNormal || session->link == nullptr) continue;
     const bool is_stuck = bytes >= kBacklogBytesMin || now.mono_us - session->last_interaction_us >= kStuckUs;
     if (is_stuck && session->link->figures().want_write && (slowest == nullptr || bytes > slowest->out.size()))
       slowest = session;
   }
-  for (const auto& [reason, count] : waits)
-    if (!reason.empty() && count != 0) report.waits.push_back({std::string(reason), static_cast<int64_t>(count)});
+  for (const auto& [reason, count] : waits) report.waits.push_back({std::string(reason), count});
   if (slowest == nullptr) return;
   const std::string name =
       slowest->peer + (slowest->name.empty() ? "" : " ") + slowest->name.substr(0, RequestSampler::kTextBytesMax);
@@ -191,10 +235,11 @@ status::NodeActivity ReportActivity(const Services& services, Now now, const Vie
   UpdateHistory(services, now);
   const ActivityLog& log = services.activity;
   status::NodeActivity report = {.unix_s = now.unix_s(), .requests_per_s = log.requests_per_s, .history = log.history};
-  for (const ActivityLog::Event& event : log.events()) report.events.push_back({event.unix_s, event.count, event.text});
-  for (const ActivityLog::Stall& stall : log.stalls())
-    report.stalls.push_back({stall.unix_s, stall.duration_us,
-                             stall.command != nullptr ? ShownNameOf(services.commands, *stall.command) : ""});
+  const int64_t now_s = now.mono_us / 1'000'000;
+  AddErrors(services, now_s, viewer, report);
+  AddWaitTimes(log.waits, now_s, report);
+  AddSaturation(services, now_s, report);
+  AddPast(services, now, report);
   AddCommands(services, now, report);
   AddSamples(log.sampler, now, viewer, report);
   AddSlowLog(services, viewer, report);

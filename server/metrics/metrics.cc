@@ -31,7 +31,7 @@ std::span<const MetricSection> MetricSections() {
       {"cluster", "Cluster", Shown::kByDefault, kClusterRows, GroupMemberLines, kGroupRows},
       {"keyspace", "Keyspace", Shown::kByDefault, {}, KeyspaceLines, {}, kKeyspaceSeries},
       {"cluster info", "", Shown::kElsewhere, kClusterInfoRows, nullptr},
-      {"exported", "", Shown::kElsewhere, kExportedRows, nullptr, {}, kSpikeSeries},
+      {"exported", "", Shown::kElsewhere, kExportedRows, nullptr, {}, kExportedSeries},
   };
   return kSections;
 }

@@ -1,6 +1,7 @@
 // Figures that INFO does not tell and redis_exporter gathers elsewhere (CONFIG, SLOWLOG, its own view of the server),
 // and those of INFO that go by a second name.
 #include "server/metrics/metrics_rows.h"
+#include "server/records/activity_log.h"
 #include "server/records/slowlog.h"
 #include "server/records/stats.h"
 #include "server/threads/io_threads.h"
@@ -83,6 +84,26 @@ constexpr MetricRow kExported[] = {
      kCounter,
      [](Source s) { return Uint(Counters(s).eventloop_commands_us); },
      {"eventloop_duration_cmd_sum_usec_total", "Microseconds the event loop executed commands."}},
+    {"client_failures",
+     kCounter,
+     [](Source s) { return Int(s.services.activity.errors.failures()); },
+     {"client_failures_total", "Errors that clients received, without routine ones such as MOVED and NOSCRIPT."}},
+    {"client_requests",
+     kCounter,
+     [](Source s) { return Int(s.services.activity.CountRequests()); },
+     {"client_requests_total", "Requests of clients, including the rejected ones."}},
+    {"main_thread_cpu_wait",
+     kCounter,
+     [](Source) { return Int(ReadProcessorWaits().us); },
+     {"cpu_wait_main_thread_seconds_total", "Seconds the main thread waited for a processor.", 1e-6}},
+    {"disk_size",
+     kGauge,
+     [](Source s) { return Int(s.services.activity.disk_bytes); },
+     {"disk_size_bytes", "Size of the volume of dir; 0 without persistence."}},
+    {"disk_free",
+     kGauge,
+     [](Source s) { return Int(s.services.activity.free_disk_bytes); },
+     {"disk_free_bytes", "Free space on the volume of dir."}},
 };
 
 }  // namespace

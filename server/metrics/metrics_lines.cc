@@ -6,6 +6,7 @@
 #include "server/base/one_line.h"
 #include "server/config/config.h"
 #include "server/metrics/metrics_rows.h"
+#include "server/records/activity_log.h"
 #include "server/records/latency_monitor.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"
@@ -225,11 +226,31 @@ void PerSpike(Source s, const SampleSink& add) {
     if (event.latest().unix_s != 0) add({{{"event_name", name}}, Get(event)});
 }
 
-constexpr SeriesRow kSpikes[] = {
+constexpr SeriesRow kWithoutInfo[] = {
     {"latency_spike_last", "gauge", "Unix time of an event's latest stall above latency-monitor-threshold.",
      PerSpike<[](const auto& event) { return static_cast<double>(event.latest().unix_s); }>},
     {"latency_spike_duration_seconds", "gauge", "Duration of an event's latest stall.",
      PerSpike<[](const auto& event) { return event.latest().ms / 1e3; }>},
+    {"client_wait_seconds_total", "counter", "Seconds that requests waited, by cause. It is sampled.",
+     [](Source s, const SampleSink& add) {
+       for (size_t cause = 0; cause < ClientWaits::kData; ++cause)
+         add({{{"cause", std::string(ClientWaits::kNames[cause])}},
+              static_cast<double>(s.services.activity.waits.by_cause[cause].total_us) / 1e6});
+     }},
+    {"client_stuck_ratio", "gauge", "Share of the last minute in which some request had waited 100 ms, by cause.",
+     [](Source s, const SampleSink& add) {
+       for (size_t cause = 0; cause < ClientWaits::kData; ++cause) {
+         const int64_t stuck_us = s.services.activity.waits.by_cause[cause].stuck_us.Sum(s.now.mono_us / 1'000'000);
+         add({{{"cause", std::string(ClientWaits::kNames[cause])}}, static_cast<double>(stuck_us) / 60e6});
+       }
+     }},
+    {"repeated_events", "gauge", "Crashes, restarts, failovers and synchronisations of one node within 15 minutes.",
+     [](Source s, const SampleSink& add) {
+       for (size_t kind = 0; kind < std::size(kRepetitionNames); ++kind) {
+         const auto repeats = s.services.activity.MostRepeats(static_cast<RepeatedEvent>(kind), s.now.unix_s());
+         add({{{"kind", std::string(kRepetitionNames[kind])}}, static_cast<double>(repeats.count)});
+       }
+     }},
 };
 
 }  // namespace
@@ -239,7 +260,7 @@ constinit const std::span<const SeriesRow> kCommandSeries = kCommands;
 constinit const std::span<const SeriesRow> kErrorSeries = kErrors;
 constinit const std::span<const SeriesRow> kLatencySeries = kLatency;
 constinit const std::span<const SeriesRow> kKeyspaceSeries = kDatabases;
-constinit const std::span<const SeriesRow> kSpikeSeries = kSpikes;
+constinit const std::span<const SeriesRow> kExportedSeries = kWithoutInfo;
 constinit const std::span<const SeriesRow> kIoThreadSeries = kIoThreads;
 
 }  // namespace metrics

@@ -45,7 +45,7 @@ extern const std::span<const MetricRow> kGroupRows, kTieringRows;
 void GroupMemberLines(const MetricSources& sources, std::string& out);
 extern const std::span<const MetricRow> kExportedRows;
 extern const std::span<const SeriesRow> kReplicaSeries, kCommandSeries, kErrorSeries, kLatencySeries, kKeyspaceSeries,
-    kSpikeSeries, kIoThreadSeries;
+    kExportedSeries, kIoThreadSeries;
 void ListenerLines(const MetricSources& sources, std::string& out);
 
 }  // namespace tessera::metrics

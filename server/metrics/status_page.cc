@@ -212,7 +212,8 @@ void StatusPage::Query(Job& job, status::Member& member) {
     return;
   }
   const auto done = [this, &job, &member](const PeerClient::Result& result) {
-    member.report = result.ok() ? status::ParseReport(result.replies) : status::NodeReport{.failure = result.failure};
+    member.report = result.ok() ? status::ParseReport(result.replies)
+                                : status::NodeReport{.failure = result.failure, .is_silent = result.timed_out};
     if (IsErrorOf(member.report.failure, ErrorKind::kNoAuth, ErrorKind::kNoPerm))
       member.report.failure = "set masteruser and masterauth to a user who may run INFO";
     if (result.ok() && services_.is_standalone())

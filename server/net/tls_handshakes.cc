@@ -138,7 +138,8 @@ struct TlsHandshakes::Job : std::enable_shared_from_this<Job> {
   void Fail(std::string why) {
     boost::system::error_code ignored;
     socket.close(ignored);
-    End({.fd = -1, .stream = nullptr, .error = std::move(why)});
+    const bool has_received = BIO_number_read(SSL_get_rbio(what.session.get())) != 0;
+    End({.fd = -1, .stream = nullptr, .error = std::move(why), .has_received = has_received});
   }
 
   void End(TlsHandshake::Outcome outcome) {

@@ -35,6 +35,7 @@ struct TlsHandshake {
     int fd = -1;                         // -1: closed
     std::shared_ptr<ByteStream> stream;  // null: `error` says why not
     std::string error;
+    bool has_received = false;  // with an error: the peer has sent something
   };
   // Called by the reactor's loop.
   std::function<void(const Outcome&)> ended;

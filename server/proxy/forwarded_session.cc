@@ -18,6 +18,7 @@
 #include "server/config/options.h"
 #include "server/config/wait_limit.h"
 #include "server/execution/blocked_keys.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/offload/offloads.h"
@@ -570,7 +571,7 @@ void ForwardedSession::CheckHeldOutput() {
   const HeldOutput::Failure failure =
       running_ ? HeldOutput::Failure{.must_close = true} : held_.Fail(services_.barrier, session_);
   if (failure.must_close) return End(Frame::kClose);
-  for (size_t i = 0; i < failure.replaced; ++i) services_.dispatcher.CountError("UNCOMMITTED");
+  RecordUncommitted(services_, session_, failure.replaced);
   if (failure.replaced != 0) Resume();
 }
 

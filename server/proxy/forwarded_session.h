@@ -114,6 +114,7 @@ class ForwardedSession final : public SessionLink,
   bool can_repeat_request() const override { return true; }
   void SubmitReply(size_t bytes, uint64_t position) override;
   Figures figures() const override;
+  uint8_t UnmetConditions(const ReplyBarrier& barrier) const override { return held_.Unmet(barrier); }
 
   InboundLinks& links_;
   InboundLink& link_;

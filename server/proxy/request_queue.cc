@@ -12,6 +12,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/held_requests.h"
 #include "server/config/config.h"
+#include "server/execution/command_accounting.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/scripting/scripts.h"
@@ -291,8 +292,10 @@ void RequestQueue::OnRefusal(Part& part, Refusal refusal, std::string_view reply
 void RequestQueue::AddScript(Part& part) {
   const std::vector<std::string_view> command = protocol::RawElements(CommandIn(part.request));
   const std::string* code = command.size() > 1 ? services_.scripts.CodeOf(protocol::RawText(command[1])) : nullptr;
-  if (code == nullptr || std::exchange(part.has_code, true))
+  if (code == nullptr || std::exchange(part.has_code, true)) {
+    RecordClientError(services_, session_, {"NOSCRIPT"});
     return Answer(part, "-NOSCRIPT No matching script. Please use EVAL.\r\n");
+  }
   std::string directive;
   AppendDirective(directive, Directive::kScript, {*code});
   part.request.insert(0, directive);
@@ -383,6 +386,7 @@ void RequestQueue::OnClosed(ClientStream& stream, Frame how) {
     const bool may_run_twice = !part.writes || (part.kind == Part::Kind::kStep && part.slot >= 0);
     if (!may_run_twice && entry->has_left && how != Frame::kGoodbye) {
       ++services_.stats.proxy_unknown_outcomes;
+      RecordClientError(services_, session_, {"UNCOMMITTED"});
       if (part.slot >= 0) written_later.set(static_cast<size_t>(part.slot));
       if (part.has_script || part.has_several_slots) written_later.set();
       Answer(part, fmt::format("-UNCOMMITTED The link to the shard at {} broke before it replied. The outcome is "
@@ -422,6 +426,7 @@ void RequestQueue::Answer(Part& part, std::string_view reply) {
 
 void RequestQueue::Fail(Part& part, std::string_view reason) {
   services_.stats.proxy_timed_out += part.slot >= 0;
+  if (part.slot >= 0) RecordClientError(services_, session_, {"CLUSTERDOWN"});
   part.refused = true;
   Answer(part, fmt::format("-CLUSTERDOWN The command was not executed: {}\r\n", reason));
 }

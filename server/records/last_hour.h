@@ -24,6 +24,10 @@ class LastHour {
     kRefusedConnections,
     kDroppedClients,
     kSlowDiskMs,
+    kDroppedReplicas,
+    kErrors,
+    kWaitUs,
+    kOversizedClients,
     // The greatest value in the step.
     kLongestIterationUs,
     kMemory,
@@ -32,12 +36,25 @@ class LastHour {
     kKeysWithoutTtl,
     kMeasureCount
   };
-  static constexpr std::string_view kNames[kMeasureCount] = {
-      "covered_ms",      "requests",       "calls",
-      "command_us",      "hits",           "misses",
-      "evictions",       "refused_writes", "refused_connections",
-      "dropped_clients", "slow_disk_ms",   "longest_iteration_us",
-      "memory",          "disk_wait_ms",   "keys_without_ttl"};
+  static constexpr std::string_view kNames[kMeasureCount] = {"covered_ms",
+                                                             "requests",
+                                                             "calls",
+                                                             "command_us",
+                                                             "hits",
+                                                             "misses",
+                                                             "evictions",
+                                                             "refused_writes",
+                                                             "refused_connections",
+                                                             "dropped_clients",
+                                                             "slow_disk_ms",
+                                                             "dropped_replicas",
+                                                             "errors",
+                                                             "wait_us",
+                                                             "oversized_clients",
+                                                             "longest_iteration_us",
+                                                             "memory",
+                                                             "disk_wait_ms",
+                                                             "keys_without_ttl"};
   using Step = std::array<int64_t, kMeasureCount>;
   static constexpr int64_t kStepS = 10;
   static constexpr size_t kStepsMax = 360;

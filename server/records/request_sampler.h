@@ -21,6 +21,7 @@ class RequestSampler {
     int64_t weight = 0;  // it stands for so many commands; 0 if it is unused
     int db = 0;
     bool has_key = false;
+    bool is_cacheable = false;      // it reads a value that a client could keep
     std::string key, client, user;  // cut after kTextBytesMax
   };
 

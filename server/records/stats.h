@@ -41,6 +41,7 @@ struct Stats {
   struct PerCommand {
     uint64_t calls = 0, rejected_calls = 0, failed_calls = 0;
     int64_t usec = 0;
+    int64_t interrupted_usec = 0;  // the part in which the thread had no processor; only slow calls are measured
     LatencyHistogram latency;
   };
 
@@ -65,6 +66,7 @@ struct Stats {
   uint64_t acl_access_denied_key = 0, acl_access_denied_channel = 0;
   uint64_t acl_access_denied_tls_cert = 0;
   uint64_t client_query_buffer_limit_disconnections = 0, client_output_buffer_limit_disconnections = 0;
+  uint64_t dropped_replicas = 0;  // a part of the latter
   uint64_t total_reads_processed = 0, total_writes_processed = 0;
   uint64_t io_threaded_reads = 0, io_threaded_writes = 0, io_threaded_commands = 0;
   std::array<uint64_t, kMainThreadReasons.size()> main_thread_commands{};  // while there are I/O threads
@@ -85,15 +87,16 @@ struct Stats {
 
   std::unordered_map<const CommandRow*, PerCommand> per_command;
   // The same as per_command[&row], mostly without a search.
-  PerCommand& Of(const CommandRow& row) {
+  [[gnu::always_inline]] PerCommand& Of(const CommandRow& row) {
     constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;
     auto& [known, figures] = recent[(reinterpret_cast<uintptr_t>(&row) * kSpread >> 32) % recent.size()];
     if (known != &row) [[unlikely]] {
-      figures = &per_command[&row];
+      figures = &Search(row);
       known = &row;
     }
     return *figures;
   }
+  [[gnu::noinline]] PerCommand& Search(const CommandRow& row) { return per_command[&row]; }
   std::array<std::pair<const CommandRow*, PerCommand*>, 64> recent{};
   std::map<std::string, uint64_t, std::less<>> errors;  // by first word, at most 128 kinds
   uint64_t dump_payloads_checked = 0;

@@ -266,6 +266,8 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
     BecomeOnline(session);
     if (side.knows_slot_marks) stream_.BeginAnew();  // before an upgrade it has not been sent the marks
     ++services_.stats.sync_partial_ok;
+    if (!side.is_follower)
+      services_.activity.AddRepetition(RepeatedEvent::kPartialSync, fmt::format("{}:{}", AddressOf(session), side.port));
     return;
   }
   if (!id.empty() && id != "?") {
@@ -282,6 +284,8 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   services_.activity.AddEvent(side.only_image    ? "Took a snapshot for a backup"
                               : side.is_follower ? "Took a snapshot for a copy or a continuous backup"
                                                  : "Took a snapshot for a replica");
+  if (!side.only_image && !side.is_follower && side.port != 0)
+    services_.activity.AddRepetition(RepeatedEvent::kFullSync, fmt::format("{}:{}", AddressOf(session), side.port));
   log::Notice("Full resync requested by replica {}:{}", AddressOf(session), side.port);
   LearnBackLengths(session);
   loop_.Post([this] { StartSnapshotIfDue(); });

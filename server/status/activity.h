@@ -19,9 +19,15 @@ struct CommandLoad {
     visit("calls", self.calls);
     visit("usec", self.usec);
     visit("p99_usec", self.p99_usec);
+    visit("interrupted_usec", self.interrupted_usec);
+    visit("upkeep", self.is_upkeep);
   }
   std::string name;
   int64_t calls = 0, usec = 0, p99_usec = 0;
+  int64_t interrupted_usec = 0;  // the part of `usec` without a processor
+  int64_t is_upkeep = 0;         // rows/upkeep.h
+
+  int64_t cpu_usec() const { return std::max<int64_t>(usec - interrupted_usec, 0); }
 };
 
 // The part that a key, a client or a user has in the sampled requests.
@@ -31,9 +37,10 @@ struct Share {
     visit("samples", self.samples);
     visit("requests_per_s", self.requests_per_s);
     visit("usec_per_s", self.usec_per_s);
+    visit("uncacheable", self.uncacheable_samples);
   }
   std::string name;
-  int64_t samples = 0, requests_per_s = 0, usec_per_s = 0;
+  int64_t samples = 0, requests_per_s = 0, usec_per_s = 0, uncacheable_samples = 0;
 };
 
 // An entry of the slow log, or a stall.
@@ -43,9 +50,11 @@ struct SlowWork {
     visit("usec", self.usec);
     visit("command", self.command);
     visit("client", self.client);
+    visit("interrupted_usec", self.interrupted_usec);
   }
   int64_t unix_s = 0, usec = 0;
   std::string command, client;
+  int64_t interrupted_usec = 0;  // of a stall
 };
 
 struct Event {
@@ -65,6 +74,51 @@ struct Quantity {
   }
   std::string name;
   int64_t amount = 0;
+};
+
+// Counts cover the last minute, and those called "recent" its last seconds.
+inline constexpr int64_t kRecentSeconds = 5;
+
+struct ErrorCount {
+  static void ForEachField(auto& self, auto visit) {
+    visit("code", self.code);
+    visit("command", self.command);
+    visit("user", self.user);
+    visit("client", self.client);
+    visit("count", self.count);
+    visit("recent", self.recent);
+    visit("seconds", self.seconds);
+    visit("is_routine", self.is_routine);
+  }
+  std::string code, command, user, client;
+  int64_t count = 0, recent = 0;
+  int64_t seconds = 0;  // in which it has occurred
+  int64_t is_routine = 0;
+};
+
+// See records/client_waits.h.
+struct WaitTime {
+  static void ForEachField(auto& self, auto visit) {
+    visit("cause", self.cause);
+    visit("usec", self.usec);
+    visit("recent_usec", self.recent_usec);
+    visit("stuck_usec", self.stuck_usec);
+    visit("seconds", self.seconds);
+    visit("longest_usec", self.longest_usec);
+  }
+  std::string cause;
+  int64_t usec = 0, recent_usec = 0, stuck_usec = 0, seconds = 0, longest_usec = 0;
+};
+
+// See records/repetition.h.
+struct Repeated {
+  static void ForEachField(auto& self, auto visit) {
+    visit("kind", self.kind);
+    visit("subject", self.subject);
+    visit("count", self.count);
+  }
+  std::string kind, subject;
+  int64_t count = 0;
 };
 
 struct NodeActivity {
@@ -87,6 +141,24 @@ struct NodeActivity {
     visit("proposed_prefix", self.proposed_prefix);
     visit("keys_without_ttl", self.keys_without_ttl);
     visit("eviction_policy", self.eviction_policy);
+    visit("requests", self.requests);
+    visit("recent_requests", self.recent_requests);
+    visit("failures", self.failures);
+    visit("recent_failures", self.recent_failures);
+    visit("failure_seconds", self.failure_seconds);
+    visit("recent_cpu_usec", self.recent_cpu_usec);
+    visit("busy_s", self.busy_s);
+    visit("starved_s", self.starved_s);
+    visit("starved_usec", self.starved_usec);
+    visit("disk_bytes", self.disk_bytes);
+    visit("free_disk_bytes", self.free_disk_bytes);
+    visit("flushed_keys", self.flushed_keys);
+    visit("hits_since_flush", self.hits_since_flush);
+    visit("misses_since_flush", self.misses_since_flush);
+    visit("error", self.errors);
+    visit("wait_time", self.wait_times);
+    visit("repeated", self.repetitions);
+    visit("certificate", self.certificates);
     MemoryProfile::ForEachField(self.memory, visit);
   }
 
@@ -111,6 +183,15 @@ struct NodeActivity {
   std::string eviction_policy;  // empty without maxmemory
   MemoryProfile memory;         // from a small sample
   LastHour history;
+  int64_t requests = 0, recent_requests = 0;                       // including the rejected ones
+  int64_t failures = 0, recent_failures = 0, failure_seconds = 0;  // the errors that are not routine
+  std::vector<ErrorCount> errors;
+  std::vector<WaitTime> wait_times;
+  int64_t recent_cpu_usec = 0, busy_s = 0, starved_s = 0, starved_usec = 0;  // of the main thread
+  int64_t disk_bytes = 0, free_disk_bytes = 0;
+  std::vector<Quantity> certificates;  // each option, and the Unix time of its expiry
+  std::vector<Repeated> repetitions;
+  int64_t flushed_keys = 0, hits_since_flush = 0, misses_since_flush = 0;  // within 5 minutes
 };
 
 }  // namespace tessera::status

@@ -1,4 +1,5 @@
-// The likely causes of a slow or a full deployment, each with its remedy. docs/guides/monitoring.md lists the rules.
+// The trouble that clients have or may soon have, each with its evidence and remedy. The rules are in rules/, and
+// docs/reference/findings.md lists them.
 #pragma once
 
 #include <string>
@@ -10,6 +11,7 @@ namespace tessera::status {
 
 struct Finding {
   std::string kind, text, remedy;
+  bool is_problem = false;  // many clients are not served now
 };
 
 // At most one of each kind, which names the worst node.

@@ -152,8 +152,9 @@ std::string NoticeItems(const Overview& overview, Severity severity) {
 std::string SummarySection(const Overview& overview) {
   std::string out = "<ul>" + NoticeItems(overview, Severity::kProblem);
   for (const Finding& finding : overview.findings)
-    out += fmt::format(R"(<li class="notice warning finding"><b>{}:</b> {} <small>{}</small></li>)",
-                       Escaped(finding.kind), Escaped(finding.text), Escaped(finding.remedy));
+    out += fmt::format(R"(<li class="notice {} finding"><b>{}:</b> {} <small>{}</small></li>)",
+                       finding.is_problem ? "problem" : "warning", Escaped(finding.kind), Escaped(finding.text),
+                       Escaped(finding.remedy));
   out += NoticeItems(overview, Severity::kWarning) + "</ul>\n<dl>";
   for (const Total& total : overview.totals)
     out += fmt::format("<div><dt>{}</dt><dd>{}</dd></div>", Escaped(total.label), Escaped(total.value));

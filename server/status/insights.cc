@@ -12,6 +12,7 @@ namespace tessera::status {
 namespace {
 
 constexpr int64_t kUsPerS = 1'000'000;
+constexpr const char* kUpkeepName = "(nodes and monitoring)";
 
 void ForEachActivity(const Survey& survey, const std::function<void(const Member&, const NodeActivity&)>& visit) {
   for (const Member& member : survey.members)
@@ -26,7 +27,9 @@ void AddCommandTables(const Survey& survey, size_t rows, std::vector<Table>& tab
   ForEachActivity(survey, [&](const Member& /*member*/, const NodeActivity& activity) {
     window_ms = std::max(window_ms, activity.command_window_ms);
     for (const CommandLoad& load : activity.commands) {
-      CommandLoad& sum = commands[load.name];
+      // Upkeep gets a row of its own only if it takes 5% of a core.
+      const bool is_folded = load.is_upkeep != 0 && load.cpu_usec() < 50 * activity.command_window_ms;
+      CommandLoad& sum = commands[is_folded ? kUpkeepName : load.name];
       sum = {{}, sum.calls + load.calls, sum.usec + load.usec, std::max(sum.p99_usec, load.p99_usec)};
     }
   });
@@ -38,8 +41,8 @@ void AddCommandTables(const Survey& survey, size_t rows, std::vector<Table>& tab
   for (const auto& [name, sum] : commands) {
     const Table::Row row = {TableCell::Name(name), TableCell::Count(sum.calls), TableCell::Duration(sum.usec),
                             TableCell::Duration(sum.p99_usec)};
-    by_time.Add(sum.usec, row);
-    by_p99.Add(sum.p99_usec, row);
+    by_time.Add(name == kUpkeepName ? -1 : sum.usec, row);
+    if (name != kUpkeepName) by_p99.Add(sum.p99_usec, row);
   }
   tables.push_back(std::move(by_time));
   tables.push_back(std::move(by_p99));
@@ -90,11 +93,45 @@ Table BusyNodeTable(const Survey& survey, size_t rows) {
   return table;
 }
 
-Table WaitTable(const Survey& survey, size_t rows) {
-  Table table = {"Waiting now", "waits", {{"For", "reason"}, {"Requests", "requests"}, {"Node", "node"}}, rows};
+Table ErrorTable(const Survey& survey, size_t rows) {
+  Table table = {"Errors",
+                 "errors",
+                 {{"Error", "code"},
+                  {"Command", "command"},
+                  {"User", "user"},
+                  {"Count", "count"},
+                  {"Share", "share"},
+                  {"Node", "node"}},
+                 rows,
+                 "last minute"};
+  const auto if_known = [](const std::string& name) {
+    return name.empty() ? TableCell{"-", Json()} : TableCell::Name(name);
+  };
   ForEachActivity(survey, [&](const Member& member, const NodeActivity& activity) {
-    for (const Quantity& wait : activity.waits)
-      table.Add(wait.amount, {TableCell::Name(wait.name), TableCell::Count(wait.amount), NodeCell(member)});
+    for (const ErrorCount& error : activity.errors) {
+      const int64_t requests = std::max(activity.requests, error.count);
+      if (error.is_routine != 0 && 5 * error.count < requests) continue;
+      table.Add(error.count,
+                {TableCell::Name(error.code), if_known(error.command), if_known(error.user),
+                 TableCell::Count(error.count), TableCell::Percent(error.count, requests), NodeCell(member)});
+    }
+  });
+  return table;
+}
+
+Table WaitTable(const Survey& survey, size_t rows) {
+  Table table = {"Waiting now",
+                 "waits",
+                 {{"For", "reason"}, {"Requests", "requests"}, {"Longest", "longest_usec"}, {"Node", "node"}},
+                 rows};
+  ForEachActivity(survey, [&](const Member& member, const NodeActivity& activity) {
+    for (const Quantity& wait : activity.waits) {
+      const auto time = std::ranges::find(activity.wait_times, wait.name, &WaitTime::cause);
+      const int64_t longest_us = time != activity.wait_times.end() ? time->longest_usec : 0;
+      const TableCell longest = longest_us != 0 ? TableCell::Duration(longest_us) : TableCell{"-", Json(), true};
+      table.Add(longest_us + wait.amount,
+                {TableCell::Name(wait.name), TableCell::Count(wait.amount), longest, NodeCell(member)});
+    }
   });
   return table;
 }
@@ -162,13 +199,12 @@ double Quotient(double part, double whole) { return whole > 0 ? part / whole : N
 }  // namespace
 
 std::vector<Table> LoadTables(const Survey& survey, size_t rows) {
-  std::vector<Table> tables;
+  std::vector<Table> tables = {ErrorTable(survey, rows), WaitTable(survey, rows)};
   AddCommandTables(survey, rows, tables);
   tables.push_back(HotKeyTable(survey, rows));
   tables.push_back(CallerTable(survey, &NodeActivity::clients, {"Busiest clients", "clients", {}, rows, "sampled"}));
   tables.push_back(CallerTable(survey, &NodeActivity::users, {"Busiest users", "users", {}, rows, "sampled"}));
   tables.push_back(BusyNodeTable(survey, rows));
-  tables.push_back(WaitTable(survey, rows));
   tables.push_back(SlowLogTable(survey, rows));
   return tables;
 }
@@ -245,8 +281,12 @@ Json ChartsOf(const Survey& survey) {
                        {"step", LastHour::kStepS},
                        {"requests", series([](const Rates& step) { return step[LastHour::kRequests]; })},
                        {"latency", series([](const Rates& step) {
-                          return Quotient(step[LastHour::kCommandUs], step[LastHour::kCalls]);
+                          return Quotient(step[LastHour::kCommandUs] + step[LastHour::kWaitUs], step[LastHour::kCalls]);
                         })},
+                       {"errors", series([](const Rates& step) {
+                          return Quotient(100 * step[LastHour::kErrors], step[LastHour::kRequests]);
+                        })},
+                       {"waiting", series([](const Rates& step) { return step[LastHour::kWaitUs] / kUsPerS; })},
                        {"delay", series([](const Rates& step) { return step[LastHour::kLongestIterationUs]; })},
                        {"memory", series([](const Rates& step) { return step[LastHour::kMemory]; })},
                        {"hits", series([](const Rates& step) {

@@ -67,8 +67,8 @@ class Assessment {
     AddDifference("users", &NodeReport::other_users);
     AddDifference("functions", &NodeReport::other_functions);
     AddDifference(DifferingOptions(), &NodeReport::other_options);
-    Conclude();
-    overview_.SetFindings(FindCauses(survey_));
+    overview_.findings = FindCauses(survey_);
+    overview_.Conclude();
     return std::move(overview_);
   }
 
@@ -238,6 +238,11 @@ class Assessment {
       } else if (member == primary && !member->report.client_errors.empty()) {
         Alert(row.name + " " + member->report.client_errors);
         row.state = "refusing";
+        row.severity = Severity::kProblem;
+      } else if (member == primary && member->report.is_silent) {
+        Alert(fmt::format("{} does not reply: {}. Look for a script, CLIENT PAUSE or a stalled host", row.name,
+                          member->report.failure));
+        row.state = "no reply";
         row.severity = Severity::kProblem;
       } else if (!member->report.cut_off.empty()) {
         Alert(fmt::format("{} is not ready: {}", row.name, member->report.cut_off));
@@ -424,20 +429,6 @@ class Assessment {
     overview_.totals.push_back({"Disk", fmt::format("{}{} of {}", bound, BytesText(bytes), BytesText(capacity))});
   }
 
-  void Conclude() {
-    std::vector<Notice>& notices = overview_.notices;
-    const auto is_problem = [](const Notice& notice) { return notice.severity == Severity::kProblem; };
-    const auto warnings = std::stable_partition(notices.begin(), notices.end(), is_problem);
-    const auto problems = static_cast<uint64_t>(warnings - notices.begin());
-    overview_.severity = notices.empty() ? Severity::kNone : notices.front().severity;
-    overview_.verdict = notices.empty() ? "Healthy"
-                        : problems > 0  ? Counted(problems, "problem")
-                                        : Counted(notices.size(), "warning");
-    if (notices.size() <= kNoticesMax) return;
-    notices[kNoticesMax - 1].text = fmt::format("{} more", notices.size() - kNoticesMax + 1);
-    notices.resize(kNoticesMax);
-  }
-
   const Survey& survey_;
   std::map<std::string, const Member*> by_id_;
   std::vector<ShardMembers> shards_;
@@ -448,12 +439,21 @@ class Assessment {
 
 }  // namespace
 
-void Overview::SetFindings(std::vector<Finding> found) {
-  findings = std::move(found);
-  if (findings.empty()) return;
-  const std::string count = Counted(findings.size(), "finding");
-  verdict = notices.empty() ? count : verdict + ", " + count;
-  severity = std::max(severity, Severity::kWarning);
+void Overview::Conclude() {
+  const auto is_problem = [](const Notice& notice) { return notice.severity == Severity::kProblem; };
+  const auto warnings = std::stable_partition(notices.begin(), notices.end(), is_problem);
+  const int64_t serious_findings = std::ranges::count_if(findings, &Finding::is_problem);
+  const int64_t problems = warnings - notices.begin() + serious_findings,
+                others = std::ssize(findings) - serious_findings;
+  std::vector<std::string> counts;
+  if (problems > 0) counts.push_back(Counted(problems, "problem"));
+  if (problems == 0 && !notices.empty()) counts.push_back(Counted(notices.size(), "warning"));
+  if (others > 0) counts.push_back(Counted(others, "finding"));
+  severity = problems > 0 ? Severity::kProblem : counts.empty() ? Severity::kNone : Severity::kWarning;
+  verdict = counts.empty() ? "Healthy" : fmt::format("{}", fmt::join(counts, ", "));
+  if (notices.size() <= kNoticesMax) return;
+  notices[kNoticesMax - 1].text = fmt::format("{} more", notices.size() - kNoticesMax + 1);
+  notices.resize(kNoticesMax);
 }
 
 Overview Assess(const Survey& survey) { return Assessment(survey).Finish(); }

@@ -47,7 +47,7 @@ struct Total {
 };
 
 struct Overview {
-  void SetFindings(std::vector<Finding> found);  // it adds them to the verdict too
+  void Conclude();  // sets the severity and the verdict from the notices and findings
 
   std::string title;  // "Cluster of 3 shards"
   Severity severity = Severity::kNone;

@@ -75,6 +75,25 @@ std::string ClientErrorsIn(const Fields& info) {
   return {};
 }
 
+void ReadSaturation(const Fields& info, NodeReport& report) {
+  const auto amount = [&info](std::string_view field) { return Plausible(info.Number(field)); };
+  report.script_memory = amount("used_memory_scripts") + amount("used_memory_vm_total");
+  report.client_memory = amount("mem_clients_normal");
+  report.resident_memory = amount("used_memory_rss");
+  report.available_memory =
+      amount(amount("container_memory_limit") != 0 ? "container_memory_limit" : "total_system_memory");
+  report.connections = amount("connected_clients") + amount("cluster_connections");
+  report.connection_limit = amount("maxclients");
+}
+
+Quantity MostSilentReplica(const Fields& info) {
+  Quantity most;
+  for (const Fields& replica : info.Numbered("slave"))
+    if (replica.Text("state") == "online" && replica.Number("port") != 0 && replica.Number("lag") > most.amount)
+      most = {replica.AddressIn("ip", "port").Text(), replica.Number("lag")};
+  return most;
+}
+
 NodeReport ReportIn(const Fields& info) {
   NodeReport report;
   report.version = VersionIn(info);
@@ -101,6 +120,8 @@ NodeReport ReportIn(const Fields& info) {
   report.offset = info.Find(report.is_replica ? "slave_repl_offset" : "master_repl_offset");
   report.memory = info.Find("used_memory");
   report.memory_limit = info.Number("maxmemory");
+  ReadSaturation(info, report);
+  report.most_silent_replica = MostSilentReplica(info);
   report.saved_memory = info.Number("compression_saved_bytes");
   report.tiering = TieringIn(info);
   report.fill = {static_cast<uint64_t>(std::max<int64_t>(info.Number("data_bytes"), 0)),
@@ -249,8 +270,7 @@ std::vector<std::vector<std::string>> ReportCommands(const Survey& survey, const
 
 NodeReport ParseReport(std::span<const Reply> replies) {
   if (replies[0].IsError())
-    return {
-        .failure = replies[0].text, .refused = true, .client_errors = IsClientLimit(replies[0]) ? kAtClientLimit : ""};
+    return {.failure = replies[0].text, .refused = true, .client_errors = RefusalOfAllClients(replies[0])};
   NodeReport report = ReportIn(Fields::OfInfo(replies[0].text));
   if (replies.size() < 4) return report;
   const Fields cluster = Fields::OfInfo(replies[1].text);
@@ -276,7 +296,13 @@ std::optional<std::string> MigrationFailure(const Reply& listed, int first_slot)
   return "the source no longer lists the migration";
 }
 
-bool IsClientLimit(const Reply& reply) { return reply.IsError() && IsErrorOf(reply.text, ErrorKind::kTooManyClients); }
+std::string RefusalOfAllClients(const Reply& reply) {
+  if (!reply.IsError()) return {};
+  if (IsErrorOf(reply.text, ErrorKind::kBusy))
+    return "runs a script that does not end, and replies BUSY. SCRIPT KILL or FUNCTION KILL ends it unless it has "
+           "written";
+  return IsErrorOf(reply.text, ErrorKind::kTooManyClients) ? kAtClientLimit : "";
+}
 
 bool RefusesClients(std::string_view info_text) {
   const NodeReport report = ReportIn(Fields::OfInfo(info_text));

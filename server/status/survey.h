@@ -54,6 +54,7 @@ struct VotingReport {
 struct NodeReport {
   std::string failure = {};  // why there is none
   bool refused = false;      // the node is up, but does not allow the request
+  bool is_silent = false;    // it has accepted the connection, but sent no reply
 
   std::string version = {}, zone = {}, host = {};
   bool loading = false, disk_fails = false, evicts = false;
@@ -77,7 +78,11 @@ struct NodeReport {
   std::vector<std::string> uniform_options = {};  // "name=value"
   std::optional<int64_t> offset = {}, memory = {}, keys = {}, requests_per_s = {}, clients = {};
   int64_t memory_limit = 0;
-  int64_t saved_memory = 0;  // by value-compression
+  int64_t script_memory = 0, client_memory = 0;
+  int64_t resident_memory = 0, available_memory = 0;  // the latter of its container or host
+  int64_t connections = 0, connection_limit = 0;
+  Quantity most_silent_replica = {};  // the seconds since its last acknowledgement
+  int64_t saved_memory = 0;           // by value-compression
   std::optional<TieringReport> tiering = {};
   DatasetFill fill = {};
   // The other node by slot.
@@ -148,7 +153,8 @@ bool ReadActivity(const Fields& fields, NodeReport& report);
 // How the latest migration that begins with this slot has ended, from the reply to CLUSTER GETSLOTMIGRATIONS. It is
 // empty after a success, and nothing while the migration runs.
 std::optional<std::string> MigrationFailure(const protocol::Reply& listed, int first_slot);
-bool IsClientLimit(const protocol::Reply& reply);
+// If this reply to INFO shows that the node refuses all clients: why, as in NodeReport::client_errors.
+std::string RefusalOfAllClients(const protocol::Reply& reply);
 // Whether the INFO of a primary shows that its clients get errors.
 bool RefusesClients(std::string_view info_text);
 // Nothing if the reply is an error, or no shape is declared.

@@ -72,7 +72,7 @@ std::string Headlines(const Overview& overview, bool with_details) {
   for (const Notice& notice : overview.notices)
     if (notice.severity == Severity::kProblem) add("PROBLEM: " + notice.text);
   for (const Finding& finding : overview.findings) {
-    add(finding.kind + ": " + finding.text);
+    add((finding.is_problem ? "PROBLEM: " : "") + finding.kind + ": " + finding.text);
     if (with_details) add("    " + finding.remedy);
   }
   for (const Notice& notice : overview.notices)

@@ -23,7 +23,8 @@ status::NodeReport RequestReport(Connection& connection, const std::vector<std::
   std::vector<Reply> replies;
   for (const std::vector<std::string>& command : commands)
     replies.push_back(connection.Call(std::vector<std::string_view>(command.begin(), command.end())));
-  if (IsConnectionFailure(replies[0])) return {.failure = Connection::Reason(replies[0])};
+  if (IsConnectionFailure(replies[0]))
+    return {.failure = Connection::Reason(replies[0]), .is_silent = connection.timed_out()};
   // Redis has another command for this.
   if (commands.back().back() == "GETSLOTMIGRATIONS" &&
       IsErrorOf(replies.back().text, ErrorKind::kUnknownCommand, ErrorKind::kUnknownSubcommand))
@@ -98,8 +99,10 @@ void SetStatusFields(const status::Survey& survey, const status::Overview& overv
     report.Append("notices", Json::Object({{"severity", kSeverities[static_cast<size_t>(notice.severity)]},
                                            {"text", notice.text}}));
   for (const status::Finding& finding : overview.findings)
-    report.Append("findings",
-                  Json::Object({{"kind", finding.kind}, {"text", finding.text}, {"remedy", finding.remedy}}));
+    report.Append("findings", Json::Object({{"kind", finding.kind},
+                                            {"text", finding.text},
+                                            {"remedy", finding.remedy},
+                                            {"severity", finding.is_problem ? "problem" : "warning"}}));
   for (const status::Outlook& outlook : overview.outlooks) report.Append("survival", JsonOf(outlook));
   for (const status::Move& move : overview.moves) report.Append("migrations", move.text);
   if (const std::optional<status::Plan>& plan = survey.plan)
@@ -115,15 +118,19 @@ void AddFindingsBehindProxyPort(Connector& connector, const Address& proxy_port,
   Connection node(connector, connector.data_port.value_or(proxy_port));
   status::Survey survey;
   if (TakeSurvey(connector, node, survey).IsError()) return;
-  overview.SetFindings(status::FindCauses(survey));
-  overview.advice = status::Assess(survey).advice;
+  const status::Overview behind = status::Assess(survey);
+  for (const status::Notice& notice : behind.notices)
+    if (notice.severity == status::Severity::kProblem) overview.notices.push_back(notice);
+  overview.findings = behind.findings;
+  overview.advice = behind.advice;
+  overview.Conclude();
 }
 
 Exit ShowStatus(Connector& connector, const Address& address, Report& report) {
   Connection first(connector, address);
   status::Survey survey;
   if (const Reply reply = TakeSurvey(connector, first, survey); reply.IsError())
-    return {status::IsClientLimit(reply) ? kExitFailed : kExitUnreachable, first.Describe(reply)};
+    return {status::RefusalOfAllClients(reply).empty() ? kExitUnreachable : kExitFailed, first.Describe(reply)};
   status::Overview overview = status::Assess(survey);
   if (survey.members.size() == 1 && survey.members[0].report.is_proxy_port && !connector.data_port) {
     LookBehindSharedPort(connector, {.addresses = {address}});

@@ -6,6 +6,7 @@
 #include "server/commands/specs.h"
 #include "server/commands/strings/value_condition.h"
 #include "server/commands/table.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/context.h"
 #include "server/execution/dispatcher.h"
 
@@ -103,6 +104,7 @@ void Exec(CommandContext& ctx) {
   }
   if (transaction.watch_broken || ctx.services.watches.AnyExpired(ctx.session, ctx.now.unix_ms)) {
     EndTransaction(ctx);
+    RecordClientError(ctx.services, ctx.session, {.code = kWatchFailure, .command = &ctx.row, .has_run = true});
     return ctx.reply.NullArray();
   }
   if (!ConditionsHold(ctx, *conditions)) return;

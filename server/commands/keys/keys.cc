@@ -14,6 +14,8 @@
 #include "server/durability/durability.h"
 #include "server/execution/execution_unit.h"
 #include "server/memory/lazy_free.h"
+#include "server/records/activity_log.h"
+#include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
 #include "server/values/types.h"
 
@@ -193,10 +195,20 @@ bool AnnounceFlushOfFirstDatabase(CommandContext& ctx) {
   });
 }
 
+void RecordFlush(const CommandContext& ctx, const char* event, uint64_t keys) {
+  if (ctx.session.kind != SessionKind::kNormal) return;
+  ActivityLog& activity = ctx.services.activity;
+  activity.AddEvent(event);
+  if (keys == 0 || ctx.session.id == activity.restore_client_id) return;
+  const Stats& stats = ctx.services.stats;
+  activity.last_flush = {ctx.now.mono_us, keys, stats.keyspace_hits, stats.keyspace_misses};
+}
+
 void FlushDb(CommandContext& ctx) {
   const auto when = ReadFlushType(ctx);
   if (!when) return;
   const bool answered = ctx.session.db == 0 && AnnounceFlushOfFirstDatabase(ctx);
+  RecordFlush(ctx, "FLUSHDB deleted all keys of a database", ctx.db().size());
   ctx.db().Flush();
   if (copy::TargetState state(ctx.keyspace); state.is_active()) state.Clear();  // a copy must start again
   ctx.PropagateAlways();
@@ -207,6 +219,9 @@ void FlushAll(CommandContext& ctx) {
   const auto when = ReadFlushType(ctx);
   if (!when) return;
   const bool answered = AnnounceFlushOfFirstDatabase(ctx);
+  uint64_t keys = 0;
+  for (int db = 0; db < ctx.keyspace.database_count(); ++db) keys += ctx.keyspace.db(db).size();
+  RecordFlush(ctx, "FLUSHALL deleted all keys", keys);
   ctx.keyspace.FlushAll();
   if (copy::TargetState state(ctx.keyspace); state.is_active()) state.Clear();
   if (ctx.session.kind != SessionKind::kLoader) ctx.services.durability.AllFlushed();

@@ -25,6 +25,7 @@
 #include "server/execution/execution_unit.h"
 #include "server/execution/offload/offloads.h"
 #include "server/execution/offload/task.h"
+#include "server/records/activity_log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
@@ -292,6 +293,9 @@ uint64_t WorkOfPayload(std::string_view payload) {
 
 void Restore(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1], payload = ctx.argv[3];
+  ctx.services.activity.imported_us = ctx.now.mono_us;
+  // With this invalid request, `tessera-cluster restore` checks that it may write.
+  if (payload.empty() && ctx.argv[2].starts_with('-')) ctx.services.activity.restore_client_id = ctx.session.id;
   RestoreOptions options;
   if (!ReadRestoreOptions(ctx, options)) return;
   if (!options.replace && ctx.FindForWrite(key)) return ctx.reply.Error("BUSYKEY Target key name already exists.");

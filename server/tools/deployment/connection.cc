@@ -187,7 +187,8 @@ void Connection::FailInTransfer(int result) {
   const int error = errno;
   if (tls_ != nullptr && SSL_get_error(tls_.get(), result) == SSL_ERROR_SSL) return Fail("TLS: " + TakeTlsError());
   if (result < 0 && error == EINTR) return;  // the process was stopped and continued
-  if (result < 0 && error == EAGAIN) return Fail(fmt::format("no response for {} seconds", timeout_s_));
+  timed_out_ = result < 0 && error == EAGAIN;
+  if (timed_out_) return Fail(fmt::format("no response for {} seconds", timeout_s_));
   Fail(result == 0 ? "the server closed the connection" : "the connection broke: " + ErrnoText(error));
 }
 

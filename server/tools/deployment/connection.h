@@ -52,6 +52,7 @@ class Connection {
   const Address& dialed_address() const { return dialed_; }
   int fd() const { return fd_; }
   bool failed() const { return failure_.IsError(); }
+  bool timed_out() const { return timed_out_; }  // after it has connected
   void SetTimeout(int timeout_s);
 
   Reply Call(std::span<const std::string_view> command);
@@ -92,6 +93,7 @@ class Connection {
   protocol::ReplyParser parser_;
   bool has_replied_ = false;
   Reply failure_;
+  bool timed_out_ = false;
 };
 
 }  // namespace tessera::tools

@@ -1,0 +1,119 @@
+#include "server/metrics/wait_sampler.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/clients/blocking.h"
+#include "server/clients/clients.h"
+#include "server/execution/reply_barrier.h"
+#include "server/execution/services.h"
+#include "server/records/activity_log.h"
+#include "server/records/stats.h"
+#include "server/rows/command.h"
+#include "server/rows/upkeep.h"
+
+namespace tessera {
+namespace {
+
+ClientWaits::Cause CauseOfObstacle(const Clients& clients, Obstacle::Reason reason) {
+  using enum Obstacle::Reason;
+  switch (reason) {
+    case kPause:
+      return clients.paused_for(Clients::PauseReason::kClient) ? ClientWaits::kClientPause : ClientWaits::kFailover;
+    case kDisk:
+    case kSave:
+    case kValues:
+      return ClientWaits::kDisk;
+    case kMemory:
+      return ClientWaits::kMemory;
+    case kScript:
+    case kMigrate:
+    case kHandOver:
+      return ClientWaits::kMigration;
+    case kLock:
+    case kClaim:
+      return ClientWaits::kTransaction;
+    case kLongCommand:
+      return ClientWaits::kLongCommand;
+    case kWorker:
+      break;
+  }
+  return ClientWaits::kOwnCommand;
+}
+
+std::optional<ClientWaits::Cause> CauseOfLateReply(const ReplyBarrier& barrier, const SessionLink& link) {
+  const ReplyBarrier::Conditions unmet = link.UnmetConditions(barrier);
+  if ((unmet & ReplyBarrier::Only(ReplyBarrier::kDisk)) != 0) return ClientWaits::kDisk;
+  if ((unmet & ReplyBarrier::Only(ReplyBarrier::kReplicas)) != 0) return ClientWaits::kReplicas;
+  if (unmet != 0) return ClientWaits::kLease;
+  if (link.AwaitsShards()) return ClientWaits::kShards;
+  return std::nullopt;
+}
+
+// An operator expects SAVE or a migration to take its time.
+bool IsExpectedWait(const Services& services, const Session& session, ClientWaits::Cause cause) {
+  if (cause == ClientWaits::kData || session.id == services.activity.restore_client_id) return true;
+  const CommandRow* row = session.last_command;
+  if (row == nullptr || row->has(kCarriesCommands)) return false;
+  return cause != ClientWaits::kClientPause && (row->has(kAdmin) || IsUpkeep(services.commands, *row));
+}
+
+}  // namespace
+
+std::optional<ClientWaits::Cause> CauseOfWait(const Services& services, const Session& session) {
+  if (session.kind != SessionKind::kNormal || session.link == nullptr) return std::nullopt;
+  switch (session.blocked.kind) {
+    case BlockKind::kNone:
+      return CauseOfLateReply(services.barrier, *session.link);
+    case BlockKind::kKeys:
+      return ClientWaits::kData;
+    case BlockKind::kWait:
+    case BlockKind::kWaitAof:
+      return ClientWaits::kWaitCommand;
+    case BlockKind::kProxy:
+      return ClientWaits::kShards;
+    case BlockKind::kPaused:
+      if (const auto reason = services.clients.held().ReasonOf(session))
+        return CauseOfObstacle(services.clients, *reason);
+      break;
+    case BlockKind::kShutdown:
+    case BlockKind::kFreeing:
+    case BlockKind::kExternal:
+      break;
+  }
+  return ClientWaits::kOwnCommand;
+}
+
+// Runs are counted instead of the time, so that a stall of this node is not blamed on what a client waits for.
+void WaitSampler::Cron(const Services& services, int64_t now_us) {
+  constexpr int64_t kRunUs = 100'000, kClientsPerRun = 250, kRunsMax = 10;
+  if (++runs_since_sample_ < std::min(std::ssize(services.clients.all()) / kClientsPerRun, kRunsMax)) return;
+  const int64_t interval_us = std::exchange(runs_since_sample_, 0) * kRunUs;
+  const Stats& stats = services.stats;
+  const bool has_run_commands = std::exchange(commands_, stats.commands_processed) != stats.commands_processed;
+  const bool may_wait = !waiters_.empty() || services.clients.held().size() != 0 || stats.proxy_waiting_clients != 0 ||
+                        (has_run_commands && (services.blocking.size() != 0 || services.barrier.active()));
+  if (may_wait) Sample(services, now_us / 1'000'000, interval_us);
+}
+
+void WaitSampler::Sample(const Services& services, int64_t now_s, int64_t interval_us) {
+  auto& by_cause = services.activity.waits.by_cause;
+  for (ClientWaits::Times& times : by_cause) times.longest_us = 0;
+  const std::vector<Waiter> earlier = std::exchange(waiters_, {});
+  for (const auto& [id, session] : services.clients.all()) {
+    const std::optional<ClientWaits::Cause> cause = CauseOfWait(services, *session);
+    if (!cause || IsExpectedWait(services, *session, *cause)) continue;
+    const uint64_t progress = session->muted() ? session->commands : session->network_out;
+    const auto before = std::ranges::lower_bound(earlier, id, {}, &Waiter::id);
+    const bool is_same_wait = before != earlier.end() && before->id == id && before->progress == progress;
+    waiters_.push_back({id, progress, is_same_wait ? before->waited_us + interval_us : 0});
+    ClientWaits::Times& times = by_cause[*cause];
+    times.longest_us = std::max(times.longest_us, waiters_.back().waited_us);
+    times.waited_us.Add(now_s, interval_us);
+    times.total_us += interval_us;
+  }
+  for (ClientWaits::Times& times : by_cause)
+    if (times.longest_us != 0) times.stuck_us.Add(now_s, interval_us);
+}
+
+}  // namespace tessera

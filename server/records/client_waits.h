@@ -1,0 +1,53 @@
+// How long requests have waited within the last minute, and for what. metrics/wait_sampler.h measures it.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string_view>
+
+#include "server/records/last_minute.h"
+
+namespace tessera {
+
+struct ClientWaits {
+  enum Cause : uint8_t {
+    kClientPause,
+    kFailover,
+    kDisk,
+    kReplicas,
+    kLease,
+    kWaitCommand,
+    kMemory,
+    kMigration,
+    kTransaction,
+    kLongCommand,
+    kShards,
+    kOwnCommand,
+    kData,  // the client has asked to wait, so this is no latency
+    kCauseCount
+  };
+  static constexpr std::string_view kNames[kCauseCount] = {"CLIENT PAUSE",
+                                                           "a failover or a shutdown",
+                                                           "the disk",
+                                                           "synchronous replicas",
+                                                           "the write lease",
+                                                           "WAIT or WAITAOF",
+                                                           "memory for buffers",
+                                                           "a slot migration",
+                                                           "a transaction across shards",
+                                                           "a long command on their keys",
+                                                           "other shards",
+                                                           "a command in the background",
+                                                           "data, as with BLPOP"};
+
+  struct Times {
+    LastMinute waited_us;    // the sum over all clients
+    LastMinute stuck_us;     // the time in which some client got no reply from one sample to the next
+    int64_t longest_us = 0;  // of the present waits
+    int64_t total_us = 0;
+  };
+
+  std::array<Times, kCauseCount> by_cause = {};
+};
+
+}  // namespace tessera
