@@ -16,6 +16,7 @@
 #include "server/memory/memory_meter.h"
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
+#include "server/replication/replicas.h"
 #include "server/replication/replication.h"
 #include "server/store/large_keys.h"
 #include "server/threads/disk_thread.h"
@@ -143,7 +144,6 @@ void ActivityCollector::Start(const Services& services, Now now) {
       [&log](std::string_view name) { log.AddEvent(std::string("Changed the option ").append(name)); });
   UpdateHistory(services, now);
   state_ = State::Of(services);
-  has_role_ = !state_.primary.empty();
   has_started_ = true;
 }
 
@@ -158,6 +158,7 @@ void ActivityCollector::Cron(const Services& services, Now now) {
   if (counts_stalls_ && !is_loading && late_us >= 2 * ActivityLog::kStallUs && longest_us < late_us / 2)
     log.AddEnclosingStall(late_us, ThreadUs() - cpu_mark_us_, nullptr);
   wait_sampler_.Cron(services, now.mono_us);
+  CountRoleChange(services);
   if (std::exchange(counts_stalls_, !is_loading) && !log.history.steps.empty()) {
     LastHour::Step peaks = {};
     peaks[LastHour::kLongestIterationUs] = longest_us;
@@ -235,6 +236,14 @@ void ActivityCollector::MeasureDisk(const Services& services, Now now) {
   });
 }
 
+// A new node begins as a primary without replicas. Its first role is no change.
+void ActivityCollector::CountRoleChange(const Services& services) {
+  const bool is_replica = services.replication.is_replica();
+  if (!was_replica_.has_value() && !is_replica && services.replication.replicas().all().empty()) return;
+  if (std::exchange(was_replica_, is_replica) == !is_replica)
+    services.activity.AddRepetition(RepeatedEvent::kRoleChange);
+}
+
 void ActivityCollector::NoteFailedNodes(const State& state, ActivityLog& log) const {
   constexpr size_t kNamedMax = 3;
   size_t count = 0;
@@ -245,13 +254,10 @@ void ActivityCollector::NoteFailedNodes(const State& state, ActivityLog& log) co
   }
 }
 
-void ActivityCollector::NoteChanges(const State& state, ActivityLog& log) {
+void ActivityCollector::NoteChanges(const State& state, ActivityLog& log) const {
   NoteFailedNodes(state, log);
   if (state.restore_client_id != state_.restore_client_id) log.AddEvent("A restore connected");
-  has_role_ |= state_.slots != 0;
   if (state.primary != state_.primary) {
-    const bool has_other_role = state.primary.empty() || state_.primary.empty();
-    if (std::exchange(has_role_, true) && has_other_role) log.AddRepetition(RepeatedEvent::kRoleChange);
     log.AddEvent(state.primary.empty() ? "Failover: took over from " + state_.primary
                                        : "Became a replica of " + state.primary);
   } else if (state.slots != state_.slots) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -46,12 +47,14 @@ class ActivityCollector {
   void MarkCpuTime(int64_t iteration_us, ActivityLog& log);
   void MeasureMainThread(const Services& services, Now now, int64_t elapsed_us);
   void MeasureDisk(const Services& services, Now now);
-  void NoteChanges(const State& state, ActivityLog& log);
+  void CountRoleChange(const Services& services);
+  void NoteChanges(const State& state, ActivityLog& log) const;
   void NoteFailedNodes(const State& state, ActivityLog& log) const;
 
   DiskThread& disk_;
   WaitSampler wait_sampler_;
-  bool has_started_ = false, counts_stalls_ = false, has_role_ = false;
+  bool has_started_ = false, counts_stalls_ = false;
+  std::optional<bool> was_replica_;
   int64_t longest_iteration_us_ = 0, last_cron_us_ = 0;
   int64_t unmarked_us_ = 0, cpu_mark_us_ = 0;
   int64_t second_began_us_ = 0, requests_before_second_ = 0, cpu_before_second_us_ = 0;

@@ -41,7 +41,7 @@ void AddCommands(const Services& services, Now now, status::NodeActivity& report
     const auto marked = mark.commands.find(row);
     const auto& before = marked != mark.commands.end() ? marked->second : none;
     // The primary reports its writes.
-    const bool is_replicated = services.replication.is_replica() && row->has(kWrite | kTransactionControl);
+    const bool is_replicated = services.replication.is_replica() && row->has(kWrite | kInStream);
     if (counts.calls <= before.calls || is_replicated) continue;
     report.commands.push_back({ShownNameOf(services.commands, *row), static_cast<int64_t>(counts.calls - before.calls),
                                counts.usec - before.usec, counts.latency.PercentileSince(before.latency, 99),

@@ -47,6 +47,11 @@ std::vector<std::string> FuzzCorpus() {
       .keys_without_ttl = 50'000,
       .memory = {
           .keys = 60'000, .prefixes = {{name, 9000, 1 << 30, 1 << 30, 5}}, .largest = {{name, name, 0, 1 << 30}}}};
+  activity.requests = activity.failures = activity.busy_s = activity.starved_s = activity.disk_bytes = 100;
+  activity.errors = {{name, name, name, name, 100, 50, 20, 0}, {name, name, name, name, 100, 50, 20, 1}};
+  activity.waits = activity.certificates = {{name, 2000}};
+  activity.wait_times = {{name, 9, 9, 9'000'000, 9, 9'000'000}};
+  activity.repetitions = {{"full_sync", name, 5}};
   tessera::LastHour::Step step;
   step.fill(2000);
   for (const int64_t unix_s : {900, 1000}) activity.history.Add(unix_s, step);

@@ -2,6 +2,126 @@
 rule_files: [../../../conf/helm/tessera/monitoring/alerts.yaml]
 evaluation_interval: 1m
 tests:
+  - name: TesseraRequestsFail
+    interval: 1m
+    input_series:
+      - {series: 'redis_client_failures_total{job="tessera",instance="a"}', values: 0+300x10}
+      - {series: 'redis_client_failures_total{job="tessera",instance="b"}', values: 0+30x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="a"}', values: 0+6000x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="b"}', values: 0+6000x10}
+    alert_rule_test:
+      - {alertname: TesseraRequestsFail, eval_time: 0m}
+      - alertname: TesseraRequestsFail
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a fails 5% of its requests. tessera-cluster status names the error."}
+  - name: TesseraManyRequestsFail
+    interval: 1m
+    input_series:
+      - {series: 'redis_client_failures_total{job="tessera",instance="a"}', values: 0+4800x10}
+      - {series: 'redis_client_failures_total{job="tessera",instance="b"}', values: 0+300x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="a"}', values: 0+6000x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="b"}', values: 0+6000x10}
+    alert_rule_test:
+      - {alertname: TesseraManyRequestsFail, eval_time: 0m}
+      - alertname: TesseraManyRequestsFail
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: critical}
+            exp_annotations: {summary: "a fails 80% of its requests. tessera-cluster status names the error."}
+  - name: TesseraRequestsWait
+    interval: 1m
+    input_series:
+      - {series: 'redis_client_stuck_ratio{job="tessera",instance="a",cause="the disk"}', values: 0.9x10}
+      - {series: 'redis_client_stuck_ratio{job="tessera",instance="b",cause="the disk"}', values: 0.1x10}
+    alert_rule_test:
+      - {alertname: TesseraRequestsWait, eval_time: 0m}
+      - alertname: TesseraRequestsWait
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning, cause: the disk}
+            exp_annotations: {summary: "Requests on a wait for the disk."}
+  - name: TesseraRequestsWait
+    interval: 1m
+    input_series:
+      - {series: 'redis_client_wait_seconds_total{job="tessera",instance="a",cause="the disk"}', values: 0+300x10}
+      - {series: 'redis_client_wait_seconds_total{job="tessera",instance="b",cause="the disk"}', values: 0+30x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="a"}', values: 0+6000x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="b"}', values: 0+6000x10}
+    alert_rule_test:
+      - {alertname: TesseraRequestsWait, eval_time: 0m}
+      - alertname: TesseraRequestsWait
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning, cause: the disk}
+            exp_annotations: {summary: "Requests on a wait for the disk."}
+  - name: TesseraMainThreadBusy
+    interval: 1m
+    input_series:
+      - {series: 'redis_cpu_user_main_thread_seconds_total{job="tessera",instance="a"}', values: 0+40x10}
+      - {series: 'redis_cpu_user_main_thread_seconds_total{job="tessera",instance="b"}', values: 0+20x10}
+      - {series: 'redis_cpu_sys_main_thread_seconds_total{job="tessera",instance="a"}', values: 0+15x10}
+      - {series: 'redis_cpu_sys_main_thread_seconds_total{job="tessera",instance="b"}', values: 0+15x10}
+    alert_rule_test:
+      - {alertname: TesseraMainThreadBusy, eval_time: 0m}
+      - alertname: TesseraMainThreadBusy
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "The main thread of a is hardly ever idle. See tessera-cluster top."}
+  - name: TesseraHostStarved
+    interval: 1m
+    input_series:
+      - {series: 'redis_cpu_wait_main_thread_seconds_total{job="tessera",instance="a"}', values: 0+40x10}
+      - {series: 'redis_cpu_wait_main_thread_seconds_total{job="tessera",instance="b"}', values: 0+5x10}
+    alert_rule_test:
+      - {alertname: TesseraHostStarved, eval_time: 0m}
+      - alertname: TesseraHostStarved
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a waits for a processor. Check its CPU limit and its host."}
+  - name: TesseraConnectionsAlmostFull
+    interval: 1m
+    input_series:
+      - {series: 'redis_connected_clients{job="tessera",instance="a"}', values: 490x10}
+      - {series: 'redis_connected_clients{job="tessera",instance="b"}', values: 400x10}
+      - {series: 'redis_max_clients{job="tessera",instance="a"}', values: 500x10}
+      - {series: 'redis_max_clients{job="tessera",instance="b"}', values: 500x10}
+    alert_rule_test:
+      - {alertname: TesseraConnectionsAlmostFull, eval_time: 0m}
+      - alertname: TesseraConnectionsAlmostFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "a uses 98% of maxclients."}
+  - name: TesseraDiskAlmostFull
+    interval: 1m
+    input_series:
+      - {series: 'redis_disk_free_bytes{job="tessera",instance="a"}', values: 5x10}
+      - {series: 'redis_disk_free_bytes{job="tessera",instance="b"}', values: 0x10}
+      - {series: 'redis_disk_size_bytes{job="tessera",instance="a"}', values: 100x10}
+      - {series: 'redis_disk_size_bytes{job="tessera",instance="b"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: TesseraDiskAlmostFull, eval_time: 0m}
+      - alertname: TesseraDiskAlmostFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning}
+            exp_annotations: {summary: "The volume of a has 5% free."}
+  - name: TesseraEventRepeats
+    interval: 1m
+    input_series:
+      - {series: 'redis_repeated_events{job="tessera",instance="a",kind="crash"}', values: 1 4x9}
+      - {series: 'redis_repeated_events{job="tessera",instance="b",kind="crash"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: TesseraEventRepeats, eval_time: 0m}
+      - alertname: TesseraEventRepeats
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: tessera, instance: a, severity: warning, kind: crash}
+            exp_annotations: {summary: "a has had 4 events of the kind crash within 15 minutes."}
   - name: TesseraDown
     interval: 1m
     input_series:

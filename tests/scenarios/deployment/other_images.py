@@ -308,6 +308,6 @@ def test_a_server_started_by_a_shell_saves_when_stopped(options):
         with Container(options, {"REDIS_PASSWORD": "secret"}, *command, flags=flags, volumes={"/data": data}, password="secret") as server:
             server("SET", "k", "v")
             status = server.stop()
-            equal(sorted(os.listdir(data)), [".dump.rdb.id", "dump.rdb"], str(command))
+            equal(sorted(os.listdir(data)), [".dump.rdb.id", ".dump.rdb.runs", "dump.rdb"], str(command))
             equal(status, 143 if command[0] == "bash" else 0, str(command))
     equal(engine.once(image(options), "sh", "-c", "sh -c 'exit 3' redis-server; echo $?"), "3\n")

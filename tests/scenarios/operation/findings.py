@@ -7,6 +7,7 @@ import os
 import pty
 import re
 import subprocess
+import termios
 
 import pytest
 
@@ -14,6 +15,7 @@ from support.backups import backup, new_server, send
 from support.browser import Browser
 from support.cluster_tool import program_beside, report, tool
 from support.copies import EqualShards, follow
+from support.findings import OF_THE_MACHINE, findings, load_on, wait_for_finding
 from support.http import get
 from support.ports import free_port
 from support.process import temporary_directory
@@ -21,7 +23,6 @@ from support.proxy_port import ProxiedShards
 from support.scenario import contains, equal
 from support.slow_disk import SlowDisks
 from support.wait import eventually
-from support.writer import Writer
 
 SETTINGS = {"screenshots": None}  # keep the browser's screenshots there
 
@@ -35,18 +36,6 @@ CAUSES = {
     "Slow disk": "has waited for its disk",
     "Slow client": "reporter' does not read",
 }
-# A busy machine causes these by itself.
-OF_THE_MACHINE = {"Stalls", "Slow command"}
-
-
-def load_on(server, commands, pause_s=0.01):
-    def pipelines():
-        with server.client(timeout_s=120) as client:
-            client("CLIENT", "SETNAME", "worker")
-            while True:
-                yield len(client.pipeline(commands))
-
-    return Writer(pipelines(), pause_s)
 
 
 def open_page(server, *nodes):
@@ -55,14 +44,6 @@ def open_page(server, *nodes):
     port = free_port()
     server.call("CONFIG", "SET", "metrics-port", port)
     return port
-
-
-def findings(options, server):
-    return {finding["kind"]: finding["text"] for finding in report(options.server, "status", server.address, "--timeout=60")["findings"]}
-
-
-def wait_for_finding(options, server, kind):
-    return eventually(lambda: findings(options, server).get(kind), 120, kind, interval_s=0.5)
 
 
 def wait_for_text(read, *parts):
@@ -164,7 +145,7 @@ def test_stalls_and_refusals(options):
 
 def test_a_long_transaction_is_a_stall_also_on_proxy_port(options):
     node = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", enable_debug_command="yes").source
-    send(node, [("MULTI",), *[("DEBUG", "SLEEP", 0.005)] * 100, ("EXEC",)])
+    send(node, [("MULTI",), *[("DEBUG", "SLEEP", 0.005)] * 320, ("EXEC",)])
     tool(options.server, "status", "-p", node.options["proxy-port"], "--timeout=60", says="Stalls")
 
 
@@ -200,9 +181,17 @@ def test_the_timeline(options):
     wait_for_text(lambda: get(port, "/")[1], f"Became a replica of {cluster.source.address}")
     cluster.move_atomically(6000, 6010, cluster.target)
     backup(options, cluster.source)
+    cluster.target.call("FLUSHALL")
     replica.call("CONFIG", "SET", "masterauth", "sesame")
     replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
-    events = ("Started Tessera", "Migration: gave slots away", "for a backup", "Changed the option masterauth", "Failover: took over from")
+    events = (
+        "Started Tessera",
+        "Migration: gave slots away",
+        "for a backup",
+        "Changed the option masterauth",
+        "Failover: took over from",
+        "FLUSHALL deleted",
+    )
     assert "sesame" not in wait_for_text(lambda: get(port, "/")[1], *events)
 
 
@@ -228,15 +217,25 @@ def test_a_login_shows_only_what_its_user_may_see(options):
     equal(get(port, "/login", login=shop)[0], 401)
 
 
-def test_top_redraws_a_terminal(options):
+def test_top_redraws_a_terminal_until_q(options):
     server, (reader, writer) = new_server(options), pty.openpty()
-    process = subprocess.Popen([program_beside(options.server), "top", server.address, "--interval=1", "--timeout=60"], stdout=writer)
+    waiting = server.client()
+    send(server, [(command, f"key:{i % 5}") for i in range(500) for command in ("GET", "INCR", "TTL", "TYPE")])
+    waiting.send_raw(b"BLPOP jobs 0\r\n")
+    usual = termios.tcgetattr(reader)
+    top = [program_beside(options.server), "top", server.address, "--interval=1", "--timeout=60"]
+    process = subprocess.Popen(["setsid", "--ctty", *top], stdin=writer, stdout=writer)
     os.close(writer)
     try:
         shown = b""
         while shown.count(b"\x1b[H") < 2:
             shown += os.read(reader, 10_000)
         contains(shown, b"Commands by total time")
+        contains(shown, b"data, as with BLPOP")
+        assert shown.split(b"\x1b[H")[1].count(b"\n") < 24
+        os.write(reader, b"q")
+        equal(process.wait(60), 0)
+        equal(termios.tcgetattr(reader), usual)
     finally:
         process.kill()
         process.wait()

@@ -3,6 +3,70 @@
 groups:
   - name: tessera
     rules:
+      # Errors.
+      - alert: TesseraRequestsFail
+        expr: >-
+          rate(redis_client_failures_total{job="tessera"}[2m]) / rate(redis_client_requests_total{job="tessera"}[2m]) > 0.01
+          and rate(redis_client_failures_total{job="tessera"}[2m]) > 0.15
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests. tessera-cluster status names the error."
+      - alert: TesseraManyRequestsFail
+        expr: >-
+          rate(redis_client_failures_total{job="tessera"}[2m]) / rate(redis_client_requests_total{job="tessera"}[2m]) > 0.25
+          and rate(redis_client_failures_total{job="tessera"}[2m]) > 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests. tessera-cluster status names the error."
+      # Waits.
+      - alert: TesseraRequestsWait
+        expr: >-
+          redis_client_stuck_ratio{job="tessera"} > 0.2
+          or rate(redis_client_wait_seconds_total{job="tessera"}[2m])
+          > ignoring (cause) group_left 0.02 * (rate(redis_client_requests_total{job="tessera"}[2m]) > 1)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests on {{ $labels.instance }} wait for {{ $labels.cause }}."
+      # Saturation. The rules for memory, tiering and certificates are further below.
+      - alert: TesseraMainThreadBusy
+        expr: >-
+          rate(redis_cpu_user_main_thread_seconds_total{job="tessera"}[2m]) + rate(redis_cpu_sys_main_thread_seconds_total{job="tessera"}[2m]) > 0.85
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The main thread of {{ $labels.instance }} is hardly ever idle. See tessera-cluster top."
+      - alert: TesseraHostStarved
+        expr: rate(redis_cpu_wait_main_thread_seconds_total{job="tessera"}[2m]) > 0.4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} waits for a processor. Check its CPU limit and its host."
+      - alert: TesseraConnectionsAlmostFull
+        expr: redis_connected_clients{job="tessera"} / redis_max_clients{job="tessera"} > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxclients."
+      - alert: TesseraDiskAlmostFull
+        expr: redis_disk_free_bytes{job="tessera"} / (redis_disk_size_bytes{job="tessera"} > 0) < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The volume of {{ $labels.instance }} has {{ $value | humanizePercentage }} free."
+      # Repetition.
+      - alert: TesseraEventRepeats
+        expr: >-
+          redis_repeated_events{job="tessera",kind=~"crash|node_failure"} >= 2
+          or redis_repeated_events{job="tessera",kind=~"role_change|full_sync"} >= 3
+          or redis_repeated_events{job="tessera",kind="restart"} >= 4
+          or redis_repeated_events{job="tessera",kind="partial_sync"} >= 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has had {{ $value }} events of the kind {{ $labels.kind }} within 15 minutes."
+      # The state of the nodes.
       - alert: TesseraDown
         expr: up{job="tessera"} == 0
         for: 2m

@@ -1,0 +1,235 @@
+"""The status shows what clients experience: errors, waits, saturation and repetition. Healthy workloads have no finding."""
+
+import os
+import re
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from support.all_types import link_is_up
+from support.backups import backup, new_server, restore, send
+from support.certificates import Authority
+from support.cluster_tool import report, tool
+from support.findings import OF_THE_MACHINE, findings, load_on, status_of, wait_for_finding
+from support.group import Group
+from support.http import get
+from support.ports import free_port
+from support.process import at_end
+from support.proxy_port import KEYS, ProxiedShards, connect
+from support.scenario import contains, equal
+from support.volume import Volume
+from support.wait import eventually
+
+
+def wait_for_state(options, server, state):
+    eventually(lambda: status_of(options, server)["state"] == state, 120, f"the state is {state}", interval_s=0.5)
+
+
+def activity(server):
+    return server.call("LATENCY", "REPORT").decode()
+
+
+@pytest.mark.sanitized
+def test_errors_are_a_problem_while_they_last(options):
+    server = new_server(options, metrics_port=free_port())
+    server.call("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+get")
+    with load_on(server, [("AUTH", "shop", "secret"), *[("SET", "a", 1)] * 16, *[("GET", "a")] * 3], 0.05):
+        wait_for_state(options, server, "problem")
+        text = tool(options.server, "status", server.address, "--timeout=60", exit_code=1, says="PROBLEM: Errors")
+    contains(text, "NOPERM for SET of the user 'shop'")
+    (row,) = report(options.server, "top", server.address, "--timeout=60")["errors"]
+    equal((row["code"], row["command"], row["user"]), ("NOPERM", "SET", "shop"))
+    page = get(server.options["metrics-port"], "/")[1]
+    assert "NOPERM for SET" in page and "shop" not in page
+    wait_for_state(options, server, "warning")
+
+
+@pytest.mark.parametrize(
+    "command, shown",
+    [
+        (("AUTH", "shop", "wrong"), "WRONGPASS for AUTH of the user 'shop'"),
+        (("HELLO", 3, "AUTH", "secret", "shop"), "WRONGPASS for HELLO of the user '(unknown)'"),
+        (("GRAPH.QUERY", "g"), "ERR unknown command"),
+        (("EVAL", "return redis.error_reply('QUOTA exceeded')", 0), "QUOTA for EVAL"),
+        (("EVAL", "return redis.call('LPOP', 'text')", 0), "WRONGTYPE for EVAL"),
+    ],
+)
+def test_any_error_counts(options, command, shown):
+    server = new_server(options)
+    server.client().pipeline([("ACL", "SETUSER", "shop", "on", ">secret"), ("SET", "text", "x"), *[command] * 50])
+    contains(findings(options, server)["Errors"], shown)
+    contains(activity(server), "activity_failures:50\r")
+
+
+def test_errors_that_clients_handle_do_not_count(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
+    handled = [
+        ("GET", "a"),
+        ("EVALSHA", "0" * 40, 0),
+        ("CLIENT", "NEWEST-FEATURE"),
+        ("XGROUP", "CREATE", "b", "workers", "$", "MKSTREAM"),
+        ("EVAL", "redis.pcall('INCR', KEYS[1])", 1, "b"),
+    ]
+    cluster.source.client().pipeline(handled * 50)
+    connect(cluster.target).pipeline([("EVAL", "return redis.call('GET', 'a')", 1, "b")] * 50)
+    equal(set(findings(options, cluster.source)) - OF_THE_MACHINE, set())
+    with load_on(cluster.source, [("GET", "a")] * 10, 0.1):
+        wait_for_finding(options, cluster.target, "Endless retries", "MOVED for GET")
+
+
+def test_a_forgotten_pause_and_an_endless_script_on_another_shard(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", busy_reply_threshold=100)
+    cluster.third.call("CLIENT", "PAUSE", 600_000, "WRITE")
+    writer = connect(cluster.source)
+    writer.send_raw(b"SET a 1\r\n")
+    wait_for_state(options, cluster.source, "problem")
+    wait_for_finding(options, cluster.source, "Waits", f"{cluster.third.address} lets requests wait for CLIENT PAUSE")
+    cluster.third.call("CLIENT", "UNPAUSE")
+    equal(writer.read(), b"OK")
+    wait_for_state(options, cluster.source, "warning")
+
+    writer.send_raw(b'EVAL "while true do end" 1 a\r\n')
+    wait_for_state(options, cluster.source, "problem")
+    for port in (cluster.source.port, cluster.source.options["proxy-port"], cluster.third.port):
+        tool(options.server, "status", "-p", port, "--timeout=60", exit_code=1, says="SCRIPT KILL")
+
+
+def test_a_silent_replica_and_its_synchronisations(options):
+    primary = new_server(options, repl_diskless_sync_delay=0, repl_backlog_size="16kb")
+    replica = new_server(options, replicaof=[primary.host, primary.port])
+    eventually(lambda: link_is_up(replica) and "online" in primary.info()["slave0"])
+    replica.stop()
+    with load_on(primary, [("INCR", "a"), ("WAIT", 1, 500)]):
+        wait_for_finding(options, primary, "Waits", "WAIT")
+        wait_for_finding(options, primary, "Silent replica", replica.address)
+    replica.cont()
+    primary.call("CONFIG", "SET", "client-output-buffer-limit", "replica 32kb 0 0")
+    with load_on(primary, [("SETRANGE", "b", 0, "x" * 8_000_000)], 0.5):
+        contains(wait_for_finding(options, primary, "Resynchronisations", replica.address), "buffer has overflowed")
+    assert "Slow client" not in findings(options, primary)
+
+
+@pytest.mark.extended
+def test_cpu_time_tells_a_command_from_the_host(options):
+    server = new_server(options)
+    with load_on(server, [("SET", "a", 1), ("INFO", "server")] * 50, 0):
+        for _ in range(4):
+            server.stop()
+            time.sleep(0.6)  # the fault
+            server.cont()
+            server.call("PING")
+        wait_for_finding(options, server, "Stalls", "The main thread did not run")
+    assert "Slow command" not in findings(options, server)
+    server.call("CONFIG", "RESETSTAT")
+    server.call("EVAL", "local start = os.clock() while os.clock() - start < 0.4 do end", 0)
+    contains(findings(options, server)["Stalls"], "in EVAL")
+
+
+@pytest.mark.long_only
+@pytest.mark.long_form(1)
+def test_a_busy_main_thread_and_a_starved_host(options):
+    server = new_server(options)
+    server.call("RPUSH", "jobs", *[f"job:{i}" for i in range(5000)])
+    with load_on(server, [("LREM", "jobs", 0, "missing")] * 1000, 0), load_on(server, [("LREM", "jobs", 0, "missing")] * 1000, 0):
+        wait_for_finding(options, server, "Busy main thread", "calls of LREM")
+        core = {min(os.sched_getaffinity(0))}
+        os.sched_setaffinity(server.pid, core)
+        for _ in range(4):
+            hog = subprocess.Popen(["sh", "-c", "while :; do :; done"], start_new_session=True)
+            at_end(lambda hog=hog: (hog.kill(), hog.wait()))
+            os.sched_setaffinity(hog.pid, core)
+        wait_for_finding(options, server, "Starved host")
+
+
+def test_connections_scripts_and_a_certificate_near_their_limits(options):
+    authority = Authority()
+    certificate, key = authority.issue("server", days=1)
+    tls = {"tls_port": free_port(), "tls_cert_file": certificate, "tls_key_file": key, "tls_auth_clients": "no"}
+    server = new_server(options, maxclients=50, **tls)
+    send(server, [("SCRIPT", "LOAD", f"return '{i}{'x' * 100_000}'") for i in range(100)])
+    for _ in range(20):
+        socket.create_connection((server.host, tls["tls_port"])).close()  # a health check
+        with socket.create_connection((server.host, tls["tls_port"])) as plain:
+            plain.sendall(b"*1\r\n$4\r\nPING\r\n")
+    eventually(lambda: server.log().count("Error accepting a client") == 40, 60, "all handshakes have failed")
+    contains(activity(server), "activity_failures:20\r")
+    clients = [server.client() for _ in range(46)]
+    equal(clients[-1]("PING"), b"PONG")
+    found = findings(options, server)
+    contains(found["Errors"], "TLS handshake")
+    contains(found["Many connections"], "of its 50 connections")
+    contains(found["Memory overhead"], "in scripts")
+    contains(found["Certificate"], "expires within 24 hours")
+
+
+@pytest.mark.extended
+def test_a_nearly_full_disk(options):
+    volume = Volume(megabytes=32)
+    server = new_server(options, directory=volume.path, appendonly="yes")
+    eventually(lambda: "activity_disk_bytes:33554432" in activity(server))
+    assert "Low disk space" not in findings(options, server)
+    Path(volume.path, "other").write_bytes(bytes(30 << 20))
+    wait_for_finding(options, server, "Low disk space", "of 32.0 MiB free")
+
+
+def test_crashes_are_remembered_and_planned_restarts_are_no_crashes(options):
+    server = new_server(options)
+    server.kill()
+    Path(server.path(".dump.rdb.runs")).write_bytes(b"\0\xff\n-5\n" + b"9" * 30)
+    for end in (server.terminate, server.terminate, server.kill, server.kill):
+        server.start()
+        assert "Restarts" not in findings(options, server)
+        end()
+    contains(findings(options, server.start())["Restarts"], "crashed or was killed 2 times")
+    tool(options.server, "top", server.address, "--timeout=60", says="Restarted after a crash")
+
+
+def has_recorded_role(replica):
+    return re.findall("text=(Became|Failover)", activity(replica))[-1:] == ["Became"]
+
+
+@pytest.mark.extended
+def test_repeated_failovers_and_a_death(options):
+    with Group(options.server, witnesses=1) as group:
+        for _ in range(4):
+            former, (successor,) = group.primary(), group.replicas()
+            eventually(lambda: link_is_up(successor) and former.client()("FAILOVER") == b"OK", 60, "the failover starts")
+            eventually(lambda: group.primary() is successor and link_is_up(former), 60, "the roles have changed")
+            eventually(lambda: has_recorded_role(former), 60, "the node has noticed its new role")
+        wait_for_finding(options, former, "Failovers", "has changed its role")
+        former.kill()
+        eventually(lambda: f"The node {former.address} failed" in tool(options.server, "top", successor.address, "--timeout=60"), 60, "", 1)
+
+
+def test_a_restore_a_queue_a_stream_and_a_filter_are_healthy(options):
+    source, server = new_server(options), new_server(options, maxmemory="1gb", maxmemory_policy="volatile-lru")
+    source.call("DEBUG", "POPULATE", 30_000, "catalog", 100)
+    restore(options, backup(options, source), server)
+    server.call("BF.RESERVE", "seen", 0.001, 6_000_000)
+    for commands in ([("LPUSH", "jobs", 1), ("RPOP", "jobs")], [("XADD", "log", "MAXLEN", 100, "*", "a", 1)], [("BF.EXISTS", "seen", 1)]):
+        with load_on(server, commands * 500, 0.05) as load:
+            load.wait_for_writes(10_000)
+            equal(set(findings(options, server)) - OF_THE_MACHINE, set())
+    tool(options.server, "top", server.address, "--timeout=60", says="A restore connected")
+    send(server, [("FLUSHALL",), *[("GET", f"catalog:{i}") for i in range(200)]])
+    contains(findings(options, server)["Flushed keys"], "100% of the reads")
+
+
+def test_the_traffic_of_nodes_is_folded(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
+    cluster.add_replica(cluster.source)
+    for node in cluster.servers:
+        node.call("CONFIG", "RESETSTAT")
+    client = connect(cluster.source)
+    client.pipeline([("CLIENT", "SETNAME", "shop"), *[("INCR", key) for key in KEYS] * 200])
+
+    def is_folded():
+        top = report(options.server, "top", cluster.source.address, "--timeout=60")
+        commands = {row["command"] for row in top["commands_by_time"]} - {"CONFIG RESETSTAT", "CLIENT SETNAME"}
+        equal(commands, {"INCR", "(nodes and monitoring)"})
+        return top["clients"][0]["name"].endswith(" shop")
+
+    eventually(is_folded, 25, "only the application is listed", interval_s=1, ignore=(AssertionError,))

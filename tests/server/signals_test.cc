@@ -1,0 +1,90 @@
+// The counters behind the status, and the thresholds of its rules.
+#include <gtest/gtest.h>
+
+#include "server/records/activity_log.h"
+#include "server/rows/command_table.h"
+#include "server/status/findings.h"
+
+namespace tessera::status {
+namespace {
+
+// The kinds of the findings. A problem ends in "!".
+std::string FindingsOf(const NodeActivity& activity) {
+  Survey survey = {.members = {{.id = "a"}}};
+  ReadActivity(Fields::OfInfo(activity.Encode()), survey.members[0].report);
+  std::string kinds;
+  for (const Finding& finding : FindCauses(survey)) kinds += finding.kind + (finding.is_problem ? "!" : "");
+  return kinds;
+}
+
+// Of 1,000 GETs in each second, some have failed in the last `seconds`.
+NodeActivity WithFailures(int64_t per_second, int64_t seconds, const char* command = "GET") {
+  const int64_t count = per_second * seconds, recent = per_second * std::min(seconds, kRecentSeconds);
+  return {.commands = {{"GET", 60'000}},
+          .requests = 60'000,
+          .recent_requests = 5000,
+          .failures = count,
+          .recent_failures = recent,
+          .failure_seconds = seconds,
+          .errors = {{.code = "ERR", .command = command, .count = count, .recent = recent, .seconds = seconds}}};
+}
+
+TEST(Signals, ErrorsCountByTheirShareAndTheirDuration) {
+  EXPECT_EQ(FindingsOf(WithFailures(1000, 1)), "");
+  EXPECT_EQ(FindingsOf(WithFailures(1, 60)), "");
+  EXPECT_EQ(FindingsOf(WithFailures(1, 60, "XADD")), "Errors");
+  EXPECT_EQ(FindingsOf(WithFailures(20, 5)), "Errors");
+  EXPECT_EQ(FindingsOf(WithFailures(800, 5)), "Errors!");
+}
+
+TEST(Signals, PlannedChangesMayCauseShortWaits) {
+  const auto with_wait = [](ClientWaits::Cause cause, int64_t longest_us) {
+    return FindingsOf(
+        {.wait_times = {
+             {.cause = std::string(ClientWaits::kNames[cause]), .stuck_usec = 6'000'000, .longest_usec = longest_us}}});
+  };
+  EXPECT_EQ(with_wait(ClientWaits::kMigration, 200'000), "");
+  EXPECT_EQ(with_wait(ClientWaits::kDisk, 200'000), "Waits");
+  EXPECT_EQ(with_wait(ClientWaits::kMigration, 6'000'000), "Waits!");
+  EXPECT_EQ(with_wait(ClientWaits::kWaitCommand, 6'000'000), "Waits");
+}
+
+TEST(Signals, AnInterruptedCommandIsNotSlow) {
+  EXPECT_EQ(FindingsOf({.commands = {{.name = "SET", .calls = 10, .usec = 500'000}}}), "Slow command");
+  EXPECT_EQ(FindingsOf({.commands = {{.name = "SET", .calls = 10, .usec = 500'000, .interrupted_usec = 490'000}},
+                        .starved_s = 9}),
+            "Starved host");
+}
+
+TEST(Signals, ACounterForgetsAfterAMinute) {
+  LastMinute counter;
+  counter.Add(1000, 1);
+  counter.Add(1030, 2);
+  EXPECT_EQ(counter.Sum(1059), 3);
+  EXPECT_EQ(counter.CountSeconds(1059), 2);
+  EXPECT_EQ(counter.Sum(1060), 2);
+  EXPECT_EQ(counter.Sum(1035, 5), 0);
+  counter.Add(1150, 4);
+  EXPECT_EQ(counter.Sum(1150), 4);
+}
+
+TEST(Signals, ManyRareErrorsDoNotDisplaceAFrequentOne) {
+  const CommandTable commands;
+  ClientErrors errors;
+  for (int i = 0; i < 5; ++i) errors.Add(commands, {"OFTEN"}, 1'000'000);
+  for (int i = 0; i < 1000; ++i) errors.Add(commands, {std::to_string(i)}, 1'000'000);
+  EXPECT_EQ(errors.entries().size(), 32U);
+  EXPECT_EQ(errors.entries()[0].code, "OFTEN");
+  EXPECT_EQ(errors.failures(), 1005);
+}
+
+TEST(Signals, EventsRepeatOnlyForOneSubjectWithinTheWindow) {
+  ActivityLog log;
+  for (const char* replica : {"a", "b", "c", "b"}) log.AddRepetition(RepeatedEvent::kFullSync, replica, 1000);
+  EXPECT_EQ(log.MostRepeats(RepeatedEvent::kFullSync, 1900).count, 2);
+  EXPECT_EQ(log.MostRepeats(RepeatedEvent::kFullSync, 1900).subject, "b");
+  EXPECT_EQ(log.MostRepeats(RepeatedEvent::kFullSync, 1901).count, 0);
+}
+
+}  // namespace
+}  // namespace tessera::status
