@@ -56,6 +56,19 @@ TEST(Signals, AnInterruptedCommandIsNotSlow) {
             "Starved host");
 }
 
+TEST(Signals, ACacheIsTooSmallOnlyIfItsReadsMiss) {
+  const auto with_hits = [](int64_t hits) {
+    NodeActivity activity = {.memory = {.keys = 1000}};
+    LastHour::Step step = {};
+    step[LastHour::kEvictions] = step[LastHour::kMisses] = 5000;
+    step[LastHour::kHits] = hits;
+    activity.history.Add(1000, step);
+    return FindingsOf(activity);
+  };
+  EXPECT_EQ(with_hits(20'000), "");
+  EXPECT_EQ(with_hits(1000), "Small cache");
+}
+
 TEST(Signals, ACounterForgetsAfterAMinute) {
   LastMinute counter;
   counter.Add(1000, 1);

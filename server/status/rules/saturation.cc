@@ -62,6 +62,21 @@ Verdict FindMemoryOverhead(const Suspect& node) {
   return worst;
 }
 
+// A cache is meant to be full. It is too small if its keys are gone before anybody reads them.
+Verdict FindSmallCache(const Suspect& node) {
+  constexpr int64_t kCountMin = 500;
+  const LastHour& history = node.activity.history;
+  const int64_t evicted = history.Sum(LastHour::kEvictions, kMinuteS), keys = node.activity.memory.keys;
+  const int64_t hits = history.Sum(LastHour::kHits, LastHour::kStepS),
+                misses = history.Sum(LastHour::kMisses, LastHour::kStepS);
+  if (!node.is_primary() || evicted < std::max(kCountMin, keys) || misses < std::max(kCountMin, 2 * hits))
+    return std::nullopt;
+  return Evidence{misses,
+                  fmt::format("evicted {} in the last minute and holds only {}, and {} of its reads miss",
+                              Counted(evicted, "key"), CountText(keys), PercentText(misses, hits + misses)),
+                  "Raise maxmemory, or add shards. tessera-cluster memory shows what fills the memory."};
+}
+
 Verdict FindFullContainer(const Suspect& node) {
   const NodeReport& report = node.member.report;
   if (report.memory_limit != 0 && report.memory_limit < report.available_memory) return std::nullopt;
@@ -130,12 +145,12 @@ Verdict FindSmallReplica(const Suspect& node) {
 }  // namespace
 
 std::span<const Rule> SaturationRules() {
-  static constexpr Rule kRules[] = {
-      {"Busy main thread", FindBusyMainThread},  {"Starved host", FindStarvedHost},
-      {"Many connections", FindManyConnections}, {"Full memory", FindMemoryFullOfKeys},
-      {"Full host", FindFullContainer},          {"Memory overhead", FindMemoryOverhead},
-      {"Small replica", FindSmallReplica},       {"Full disk", FindFullTieringDisk},
-      {"Low disk space", FindLowDiskSpace},      {"Certificate", FindExpiringCertificate}};
+  static constexpr Rule kRules[] = {{"Busy main thread", FindBusyMainThread},  {"Starved host", FindStarvedHost},
+                                    {"Many connections", FindManyConnections}, {"Full memory", FindMemoryFullOfKeys},
+                                    {"Small cache", FindSmallCache},           {"Full host", FindFullContainer},
+                                    {"Memory overhead", FindMemoryOverhead},   {"Small replica", FindSmallReplica},
+                                    {"Full disk", FindFullTieringDisk},        {"Low disk space", FindLowDiskSpace},
+                                    {"Certificate", FindExpiringCertificate}};
   return kRules;
 }
 
