@@ -112,13 +112,13 @@ class List::Reader {
   uint64_t index() const { return index_; }
   // Valid until Next.
   const uint8_t* element() const { return element_; }
-  void Next() {
+  [[gnu::always_inline]] void Next() {
     if (++index_ == leaf_.end) return Enter();
     element_ = SkipPacked(element_);
   }
 
  private:
-  void Enter() {
+  [[gnu::noinline]] void Enter() {
     element_ = nullptr;
     if (index_ >= tree_.count()) return;
     const uint8_t* first = tree_.ReadLeaf(index_, leaf_, buffer_);

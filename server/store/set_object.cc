@@ -110,7 +110,7 @@ Unpacked Set::At(uint64_t index) const {
   return tree_.At(index).value();
 }
 
-Unpacked Set::Walk::value() const {
+[[gnu::flatten]] Unpacked Set::Walk::value() const {
   if (set_.form_ != Form::kIntset) return at_.value();
   return {.form = Unpacked::Form::kInteger, .integer = set_.ints_.At(index_)};
 }
