@@ -195,6 +195,7 @@ void ForEachElement(CommandContext& ctx, const Request& request, bool looks_up, 
 
 // False when an element's weight is no number; all are looked up nevertheless.
 bool Weigh(CommandContext& ctx, const Request& request, std::vector<Element>& elements, std::string_view& error) {
+  if (request.alpha && !request.by) return true;
   bool numbers = true;
   ForEachElement(ctx, request, request.by.has_value(), elements, [&](Element& element) {
     if (request.by) {
