@@ -118,11 +118,15 @@ void SortedSet::Builder::Finish(const SortedSetLimits& limits) {
   }
 }
 
-std::unique_ptr<SortedSet> SortedSet::CopyOfRange(RankRange range, const SortedSetLimits& limits) const {
+uint64_t SortedSet::CopyEffort(RankRange range, const SortedSetLimits& limits) const {
   // Removing an element from a clone costs about as much as adding so many to a new set.
   constexpr uint64_t kRemovalCost = 8;
   const bool stays_large = index_ != nullptr && range.count() > limits.entries_max;
-  if (stays_large && (size() - range.count()) * kRemovalCost < range.count()) {
+  return stays_large ? std::min((size() - range.count()) * kRemovalCost, range.count()) : range.count();
+}
+
+std::unique_ptr<SortedSet> SortedSet::CopyOfRange(RankRange range, const SortedSetLimits& limits) const {
+  if (CopyEffort(range, limits) < range.count()) {
     std::unique_ptr<SortedSet> clone(static_cast<SortedSet*>(Clone().release()));
     clone->EraseRange({range.last, size()});
     clone->EraseRange({0, range.first});

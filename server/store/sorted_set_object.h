@@ -118,6 +118,8 @@ class SortedSet final : public Object {
   // Fills an empty set with elements that come in order.
   class Builder;
   std::unique_ptr<SortedSet> CopyOfRange(RankRange range, const SortedSetLimits& limits) const;
+  // The cost of CopyOfRange, as a number of added elements. A copy of nearly all of a large set shares its leaves.
+  uint64_t CopyEffort(RankRange range, const SortedSetLimits& limits) const;
 
   // Aborts when tree and index contradict each other; for tests.
   void CheckInvariants() const;

@@ -182,12 +182,18 @@ void HIncrByFloat(CommandContext& ctx) {
   ctx.reply.Bulk(text);
 }
 
+// For reading at most `count` fields without their values, which may be far longer. The first field is the sample.
+uint64_t WorkOfFields(const Hash& hash, uint64_t count) {
+  return std::min(count, hash.size()) * (kWorkPerElement + store::PackedAt(hash.elements().Begin().element()).size());
+}
+
 enum class Wanted : uint8_t { kFields, kValues };
 
 void ReplyAll(CommandContext& ctx, Wanted wanted) {
   const HashView view(ctx, ctx.argv[1]);
   if (!view.ok()) return;
-  if (view.size() != 0 && Offloaded(ctx, WorkOf(view.hash()))) return;
+  if (view.size() == 0) return ctx.reply.Array(0);
+  if (Offloaded(ctx, wanted == Wanted::kFields ? WorkOfFields(view.hash(), UINT64_MAX) : WorkOf(view.hash()))) return;
   ctx.reply.Array(static_cast<int64_t>(view.size()));
   view.ForEach([&](const uint8_t* element) {
     IntScratch scratch;
@@ -264,7 +270,10 @@ void HRandField(CommandContext& ctx) {
     return shown[ctx.keyspace.RandomBelow(size)];
   };
   if (one) return tell(any());
-  if (Offloaded(ctx, WorkOfRandomElements(view.hash(), count))) return;
+  // A negative count can repeat one long field, which a sample would miss.
+  const uint64_t work = with_values || count < 0 ? WorkOfRandomElements(view.hash(), count)
+                                                 : kHeavyWork * WorkOfFields(view.hash(), static_cast<uint64_t>(count));
+  if (Offloaded(ctx, work)) return;
   const uint64_t told = count < 0 ? static_cast<uint64_t>(-count) : std::min(static_cast<uint64_t>(count), size);
   ctx.reply.Array(static_cast<int64_t>(with_values && ctx.reply.version() == 2 ? 2 * told : told));
   if (count < 0) {

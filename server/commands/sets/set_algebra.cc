@@ -71,13 +71,17 @@ void Intersect(std::vector<const Set*> sets, Visit visit, uint64_t tries_max = U
 
 using Result = std::unique_ptr<Set>;
 
+bool CanStartUnionAsClone(const Set& set, const store::SetLimits& limits) {
+  const bool is_large = set.size() > std::max(limits.intset_entries_max, limits.listpack_entries_max);
+  return is_large && set.encoding() == "hashtable" && !set.some_expire();
+}
+
 Result Unite(CommandContext& ctx, const std::vector<const Set*>& sets) {
   auto result = std::make_unique<Set>(ctx.keyspace.object_seed());
   const store::SetLimits limits = SetLimitsOf(ctx.config);
   for (const Set* set : sets) {
     if (set == nullptr || IsAbandoned(ctx)) continue;
-    const bool is_large = set->size() > std::max(limits.intset_entries_max, limits.listpack_entries_max);
-    if (result->size() == 0 && is_large && set->encoding() == "hashtable" && !set->some_expire()) {
+    if (result->size() == 0 && CanStartUnionAsClone(*set, limits)) {
       result.reset(static_cast<Set*>(set->Clone().release()));
     } else if (result->size() == 0) {
       for (Set::Walk walk(*set); walk.valid(); walk.Next()) result->AddNew(walk.value(), limits);
@@ -163,7 +167,13 @@ void StoreResult(CommandContext& ctx, Operation operation, std::string_view even
   LiveSets live;
   std::vector<const Set*> sets;
   if (!CollectSets(ctx, ctx.argv.subspan(2), live, sets)) return;
-  if (Offloaded(ctx, WorkOfOperation(operation, sets))) return;
+  uint64_t work = WorkOfOperation(operation, sets);
+  if (operation == Unite && sets[0] != nullptr && CanStartUnionAsClone(*sets[0], SetLimitsOf(ctx.config))) {
+    // The clone shares the leaves of the first set. Each member of the others may cause a copy of one leaf.
+    constexpr uint64_t kLeafCopyFactor = 16;
+    work = std::min(work, kLeafCopyFactor * WorkOfUnion({sets.begin() + 1, sets.end()}));
+  }
+  if (Offloaded(ctx, work)) return;
   const std::string_view target = ctx.argv[1];
   Result result = operation(ctx, sets);
   const auto size = static_cast<int64_t>(result->size());

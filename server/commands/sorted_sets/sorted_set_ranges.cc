@@ -201,10 +201,13 @@ void ZRangeStore(CommandContext& ctx) {
   if (!CheckType(ctx, entry, store::Type::kZset)) return;
   const SortedSet* set = ValueOf<SortedSet>(entry);
   const RankRange range = set != nullptr ? query.Select(*set) : RankRange();
-  if (set != nullptr && Offloaded(ctx, kHeavyWork * WorkOf(*set, range.count()))) return;
-  auto result = set != nullptr ? set->CopyOfRange(range, SortedSetLimitsOf(ctx.config))
-                               : std::make_unique<SortedSet>(0);
+  const store::SortedSetLimits limits = SortedSetLimitsOf(ctx.config);
   const bool as_members = set != nullptr && query.DependsOnLayout(*set);
+  if (set != nullptr) {
+    const uint64_t effort = as_members ? range.count() : set->CopyEffort(range, limits);
+    if (Offloaded(ctx, kHeavyWork * WorkOf(*set, effort))) return;
+  }
+  auto result = set != nullptr ? set->CopyOfRange(range, limits) : std::make_unique<SortedSet>(0);
   StoreSortedSet(ctx, ctx.argv[1], std::move(result), "zrangestore",
                  as_members ? OnReplicated::kMembers : OnReplicated::kCommand);
 }

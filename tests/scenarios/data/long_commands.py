@@ -101,6 +101,22 @@ def test_overlapping_long_writes_let_a_writer_of_both_pass(options):
     assert first.read_many(30).count(0) > 25 and second.read_many(30).count(0) > 25
 
 
+def test_cheap_commands_on_large_values_stay_on_the_main_thread(options):
+    server, client, _ = start(options, long_command_threshold=None)
+    client.pipeline([("SADD", "set", *range(40_000)), ("SADD", "small", "x"), ("ZADD", "zset", *range(80_000))])
+    fill_hash(client, "hash", 3)
+    for cheap, long in [
+        ("ZRANGESTORE to zset 1 -1", "ZRANGESTORE to zset 0 20000"),
+        ("SUNIONSTORE to set small", "SUNIONSTORE to small set"),
+        ("HKEYS hash", "HVALS hash"),
+        ("HRANDFIELD hash 100", "HRANDFIELD hash 100 WITHVALUES"),
+    ]:
+        for command, offloads in ((long, 1), (cheap, 0)):
+            before = count(server, "long_commands")
+            client.ok(*command.split())
+            assert count(server, "long_commands") - before == offloads, command
+
+
 def test_restore_counts_a_string_without_its_compression(options):
     server, client, _ = start(options, long_command_threshold=None)
     client.ok("SETRANGE", "sparse", 4 * MB, "x")
