@@ -24,6 +24,7 @@
 #include "server/config/special_options.h"
 #include "server/config/wait_limit.h"
 #include "server/durability/disk_watch.h"
+#include "server/execution/command_accounting.h"
 #include "server/memory/huge_pages.h"
 #include "server/memory/memory_usage.h"
 #include "server/metrics/info.h"
@@ -185,6 +186,10 @@ void Node::Shell::WireLoop() {
   });
   loop.AtEndOfTurn([this] { EndIteration(); });
   scripts.running().Meanwhile([this](bool busy) { ServeAmidScript(busy); });
+  blocking.OnError([this](const Session& session) {
+    const std::string_view code = CodeForStatus(session.reply.last_error_code());
+    RecordClientError(services, session, {.code = code, .command = session.last_command, .has_run = true});
+  });
   scheduler.OnKeepAlive([this] { ServeBusInCommand(); });
   loop.AddBackgroundWork([this] { return TendKeyspace(); });
 }

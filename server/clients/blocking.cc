@@ -46,7 +46,9 @@ void Blocking::Answer(Session& session, const std::function<void(Session&)>& rep
   Forget(session);
   const protocol::OutputBuffer::Mark before = session.out.End();
   const size_t replied = session.out.size();
+  const uint64_t errors = session.reply.error_count();
   reply(session);
+  if (session.reply.error_count() != errors && on_error_) on_error_(session);
   if (muted) session.reply.Discard(before);
   if (session.link != nullptr) {
     if (session.out.size() > replied) session.link->SubmitReply(session.out.size() - replied, position);

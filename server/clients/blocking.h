@@ -39,6 +39,8 @@ class Blocking {
   const std::set<Session*>& all() const { return blocked_; }
   // Who keeps the queues of keys hears when a wait for keys ends, however it ends.
   void WhenKeyWaitEnds(std::function<void(Session&)> listener) { key_wait_ended_ = std::move(listener); }
+  // Called when a blocked command has been answered with an error.
+  void OnError(std::function<void(Session&)> listener) { on_error_ = std::move(listener); }
 
  private:
   void Answer(Session& session, const std::function<void(Session&)>& reply, uint64_t position = SessionLink::kAllChanges);
@@ -47,7 +49,7 @@ class Blocking {
   std::set<Session*> blocked_;
   std::map<Session*, std::function<bool()>> conditions_;
   size_t freeing_ = 0;  // of those, BlockKind::kFreeing
-  std::function<void(Session&)> key_wait_ended_;
+  std::function<void(Session&)> key_wait_ended_, on_error_;
 };
 
 // Writes the error of a wait that did not end by itself (CLIENT UNBLOCK ERROR, role change); false if it did.

@@ -83,16 +83,21 @@ void RejectCommand(Services& services, Session& session, const CommandRow* row, 
   const std::string_view code = context.reply.last_error_code();
   if (is_new) context.services.dispatcher.CountError(code, context.row.group == Group::kScripting);
   const bool is_login = context.row.has(kNoAuth) && IsErrorOf(code, ErrorKind::kWrongPass);
-  RecordClientError(
-      context.services, context.session,
-      {.code = code, .command = &context.row, .user = is_login ? UserOfFailedLogin(context) : "", .has_run = true});
+  RecordClientError(context.services, context.session,
+                    {.code = CodeForStatus(code),
+                     .command = &context.row,
+                     .user = is_login ? UserOfFailedLogin(context) : "",
+                     .has_run = true});
 }
 
-[[gnu::noinline]] void RecordStall(const CommandContext& context, const Session& client, int64_t duration_us) {
+[[gnu::noinline]] void RecordStall(const CommandContext& context, const Session& client, int64_t duration_us,
+                                   bool ran_on_main_thread) {
   if (duration_us < RequestSampler::kSlowUs) return;
   ActivityLog& activity = context.services.activity;
   const CommandRow& row = context.row;
-  const int64_t thread_us = ThreadUs(), cpu_us = std::clamp<int64_t>(thread_us - activity.cpu_mark_us, 0, duration_us);
+  const int64_t thread_us = ThreadUs();
+  const int64_t cpu_us =
+      ran_on_main_thread ? std::clamp<int64_t>(thread_us - activity.cpu_mark_us, 0, duration_us) : duration_us;
   AddToStatistics(context.services, row, {.interrupted_usec = duration_us - cpu_us});
   // A script has the time of its commands, but the commands of a transaction have their own.
   if (&context.session != &client) return;

@@ -65,7 +65,8 @@ void SampleCommand(const CommandContext& context, const Session& client, std::sp
                    int64_t duration_us, bool is_due);
 
 // ---- the rare steps of RecordCommand
-void RecordStall(const CommandContext& context, const Session& client, int64_t duration_us);
+void RecordStall(const CommandContext& context, const Session& client, int64_t duration_us,
+                 bool ran_on_main_thread = true);
 void RecordFailure(const CommandContext& context, bool is_new);
 void NotifyObservers(const CommandContext& context, Session& client, int64_t duration_us, size_t reply_bytes);
 void LogIfSlow(const CommandContext& context, int64_t duration_us);
@@ -100,6 +101,7 @@ struct CommandOutcome {
   size_t reply_bytes = 0;
   CommandContext::Failure failure = CommandContext::Failure::kNone;  // not kByReply
   Extent extent = Extent::kWhole;
+  bool ran_on_main_thread = true;
 };
 
 // `client` has sent the command, or the script that has called it.
@@ -135,7 +137,7 @@ struct CommandOutcome {
   if (client.kind != SessionKind::kNormal) return;
   if (const bool is_due = services.activity.sampler.Count(1); is_due || duration_us >= RequestSampler::kSlowUs)
       [[unlikely]] {
-    if (is_whole) RecordStall(context, client, outcome.duration_us);
+    if (is_whole) RecordStall(context, client, outcome.duration_us, outcome.ran_on_main_thread);
     SampleCommand(context, client, context.argv, duration_us, is_due);
   }
   if (&session == &client && MayBeLarge(services.config, context.argv, outcome.reply_bytes)) [[unlikely]]

@@ -379,9 +379,7 @@ void Dispatcher::Retry(Session& session, const CommandRow& row, const CommandRow
 void Dispatcher::CountAnswered(Session& session, const CommandRow& row, uint64_t errors) {
   const bool has_failed = session.reply.error_count() != errors;
   AddToStatistics(services_, session, row, {.calls = 1, .failed = has_failed});
-  if (!has_failed) return;
-  CountError(session.reply.last_error_code());
-  RecordClientError(services_, session, {session.reply.last_error_code(), &row});
+  if (has_failed) CountError(session.reply.last_error_code());
 }
 
 void Dispatcher::Refuse(Session& session, const CommandRow* row, const Error& error) {

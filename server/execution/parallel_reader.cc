@@ -192,7 +192,8 @@ void ParallelReader::PublishCalls(Services& services, const Batch& batch) {
   };
   services.stats.io_threaded_commands += notable_calls_.size() + other_call_count_;
   for (const Call& call : notable_calls_)
-    RecordCommand(context_of(call), *call.session, {call.duration_us, call.reply_bytes});
+    RecordCommand(context_of(call), *call.session,
+                  {.duration_us = call.duration_us, .reply_bytes = call.reply_bytes, .ran_on_main_thread = false});
   if (other_call_count_ == 0) return;
   for (const auto& [row, duration_us, count] : other_calls_) {
     const Tally tally = {.calls = count, .usec = duration_us * static_cast<int64_t>(count), .latency_us = duration_us};

@@ -7,7 +7,6 @@
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
-#include "server/execution/command_accounting.h"
 #include "server/execution/context.h"
 #include "server/execution/dispatcher.h"
 #include "server/execution/slice_scheduler.h"
@@ -29,16 +28,14 @@ Error BlockForFiles(CommandContext& ctx, const std::vector<FileWorker*>& files) 
 
 std::function<void(WriteReply)> ReplyLater(CommandContext& ctx, Concerns concerns) {
   const auto pending = std::make_shared<WriteReply>();
-  const auto resume = [pending, &services = ctx.services, row = &ctx.row](Session& session, WakeReason) {
+  const auto resume = [pending, &dispatcher = ctx.services.dispatcher](Session& session, WakeReason) {
     const uint64_t errors = session.reply.error_count();
     if (*pending) {
       (*pending)(session.reply);
     } else {
       session.reply.Error("UNBLOCKED The client was unblocked. A change may still take effect");
     }
-    if (session.reply.error_count() == errors) return;
-    services.dispatcher.CountError(session.reply.last_error_code());
-    RecordClientError(services, session, {.code = session.reply.last_error_code(), .command = row, .has_run = true});
+    if (session.reply.error_count() != errors) dispatcher.CountError(session.reply.last_error_code());
   };
   ctx.services.blocking.Block(ctx.session, BlockKind::kExternal, 0, resume);
   ctx.session.blocked.awaits_commit = concerns == Concerns::kDataset;

@@ -24,10 +24,15 @@
 namespace tessera {
 namespace {
 
-bool IsImporting(const Services& services) {
+// The tool works without a pause, and then leaves.
+bool IsRestoring(const Services& services, Now now) {
+  const Session* tool = services.clients.Find(services.activity.restore_client_id);
+  return tool != nullptr && now.mono_us - tool->last_interaction_us < 5'000'000;
+}
+
+bool IsImporting(const Services& services, Now now) {
   const auto is_running = [](const auto& job) { return !job->ended(); };
-  return services.clients.Find(services.activity.restore_client_id) != nullptr ||
-         copy::TargetState(services.keyspace).is_active() ||
+  return IsRestoring(services, now) || copy::TargetState(services.keyspace).is_active() ||
          (services.cluster != nullptr && std::ranges::any_of(services.cluster->migrations().entries(), is_running));
 }
 
@@ -35,7 +40,7 @@ bool IsImporting(const Services& services) {
 bool IsBusyByDesign(const Services& services, Now now) {
   constexpr int64_t kImportRequestsMax = 1000, kReplicaRequestsMax = 20;
   const ActivityLog& log = services.activity;
-  if (services.clients.Find(log.restore_client_id) != nullptr) return true;
+  if (IsRestoring(services, now)) return true;
   if (log.HasImportedLately(now.mono_us)) return log.requests_per_s < kImportRequestsMax;
   return services.replication.is_replica() && log.requests_per_s < kReplicaRequestsMax;
 }
@@ -114,8 +119,12 @@ void UpdateHistory(const Services& services, Now now) {
   step[LastHour::kMemory] = static_cast<int64_t>(services.memory.Estimate());
   step[LastHour::kKeysWithoutTtl] = CountKeysWithoutTtl(services);
   log.history.Add(now.unix_s(), step);
-  log.requests.Add(now.mono_us / 1'000'000, step[LastHour::kRequests]);
-  if (!services.server_state.is_loading() && IsImporting(services)) log.imported_us = now.mono_us;
+  const int64_t forwarded =
+      log.forwarded_requests - std::exchange(log.counted_forwarded_requests, log.forwarded_requests);
+  log.requests.Add(now.mono_us / 1'000'000, step[LastHour::kRequests] + forwarded);
+  if (!services.server_state.is_loading() && IsImporting(services, now)) log.imported_us = now.mono_us;
+  constexpr int64_t kRestoredKeysMin = 50;  // an application may use RESTORE now and then
+  if (std::exchange(log.restored_keys, 0) >= kRestoredKeysMin) log.imported_us = now.mono_us;
   // Imported keys are no leak.
   if (log.HasImportedLately(now.mono_us))
     for (LastHour::Step& earlier : log.history.steps)

@@ -71,7 +71,7 @@ std::optional<ClientWaits::Cause> CauseOfWait(const Services& services, const Se
     case BlockKind::kWaitAof:
       return ClientWaits::kWaitCommand;
     case BlockKind::kProxy:
-      return ClientWaits::kShards;
+      return session.is_forwarded() ? ClientWaits::kTransaction : ClientWaits::kShards;
     case BlockKind::kPaused:
       if (const auto reason = services.clients.held().ReasonOf(session))
         return CauseOfObstacle(services.clients, *reason);

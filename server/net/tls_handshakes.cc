@@ -136,6 +136,7 @@ struct TlsHandshakes::Job : std::enable_shared_from_this<Job> {
   }
 
   void Fail(std::string why) {
+    if (ended) return;  // the timer has expired just as the handshake succeeded
     boost::system::error_code ignored;
     socket.close(ignored);
     const bool has_received = BIO_number_read(SSL_get_rbio(what.session.get())) != 0;

@@ -175,6 +175,7 @@ bool RequestQueue::Send(Part& part) {
   stream.Send(part);
   ++in_flight_;
   ++(part.attempts == 0 ? services_.stats.proxy_forwarded : services_.stats.proxy_retried);
+  services_.activity.forwarded_requests += link->is_local ? 0 : 1;
   return true;
 }
 
@@ -386,7 +387,7 @@ void RequestQueue::OnClosed(ClientStream& stream, Frame how) {
     const bool may_run_twice = !part.writes || (part.kind == Part::Kind::kStep && part.slot >= 0);
     if (!may_run_twice && entry->has_left && how != Frame::kGoodbye) {
       ++services_.stats.proxy_unknown_outcomes;
-      RecordClientError(services_, session_, {"UNCOMMITTED"});
+      if (part.kind == Part::Kind::kRequest) RecordClientError(services_, session_, {"UNCOMMITTED"});
       if (part.slot >= 0) written_later.set(static_cast<size_t>(part.slot));
       if (part.has_script || part.has_several_slots) written_later.set();
       Answer(part, fmt::format("-UNCOMMITTED The link to the shard at {} broke before it replied. The outcome is "
@@ -426,7 +427,7 @@ void RequestQueue::Answer(Part& part, std::string_view reply) {
 
 void RequestQueue::Fail(Part& part, std::string_view reason) {
   services_.stats.proxy_timed_out += part.slot >= 0;
-  if (part.slot >= 0) RecordClientError(services_, session_, {"CLUSTERDOWN"});
+  if (part.slot >= 0 && part.kind == Part::Kind::kRequest) RecordClientError(services_, session_, {"CLUSTERDOWN"});
   part.refused = true;
   Answer(part, fmt::format("-CLUSTERDOWN The command was not executed: {}\r\n", reason));
 }

@@ -63,6 +63,7 @@ void ActivityLog::Reset() {
   errors = {};
   waits = {};
   requests = {};
+  forwarded_requests = counted_forwarded_requests = 0;
   main_thread = {};
   last_flush = {};
   repeatables_.clear();

@@ -77,7 +77,9 @@ class ActivityLog {
   RequestSampler sampler;
   ClientErrors errors;
   ClientWaits waits;
+  // The shares of errors and waits refer to these. They include what proxy-port has sent to other nodes.
   LastMinute requests;
+  int64_t forwarded_requests = 0, counted_forwarded_requests = 0;
   MainThread main_thread;
   int64_t cpu_mark_us = 0;                      // ThreadUs() shortly before the running command
   int64_t disk_bytes = 0, free_disk_bytes = 0;  // of dir; 0 if the node does not save
@@ -92,6 +94,7 @@ class ActivityLog {
   int64_t copy_written_us = 0;
   uint64_t copy_client_id = 0;
   uint64_t restore_client_id = 0;  // of `tessera-cluster restore`
+  int64_t restored_keys = 0;       // since the history was last updated
   int64_t imported_us = 0;         // when keys last arrived by a restore, a copy or a migration
 
  private:

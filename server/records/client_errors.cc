@@ -23,6 +23,12 @@ ClientErrors::Effect EffectOfError(const CommandTable& commands, const ClientErr
 
 }  // namespace
 
+std::string_view CodeForStatus(std::string_view error) {
+  constexpr size_t kCodeBytesMax = 31;
+  const std::string_view word = error.substr(0, std::min(error.find(' '), kCodeBytesMax));
+  return !word.empty() && word.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ_") == word.npos ? word : "ERR";
+}
+
 void ClientErrors::Add(const CommandTable& commands, const Occurrence& error, int64_t now_us) {
   const int64_t now_s = now_us / 1'000'000;
   Entry& entry = EntryOf(commands, error, now_s);

@@ -18,6 +18,9 @@ inline constexpr std::string_view kUnknownCommandFailure = "ERR unknown command"
                                   kProtocolFailure = "ERR Protocol error", kHandshakeFailure = "TLS handshake error",
                                   kWatchFailure = "WATCH conflict";
 
+// The first word of an error if it looks like a code, and otherwise ERR. A script may begin its error with a key.
+std::string_view CodeForStatus(std::string_view error);
+
 class ClientErrors {
  public:
   enum class Effect : uint8_t {

@@ -24,7 +24,8 @@ constexpr std::chrono::milliseconds kMigrationPollInterval(20);
 Error FindObstacleToColocation(const status::Survey& survey) {
   if (survey.kind != status::Survey::Kind::kCluster) return "name the data port of a node in a cluster";
   const status::Overview overview = status::Assess(survey);
-  if (overview.severity == status::Severity::kProblem) return OneLine(overview.notices.front().text);
+  for (const status::Notice& notice : overview.notices)
+    if (notice.severity == status::Severity::kProblem) return OneLine(notice.text);
   if (!overview.moves.empty()) return "slots are moving. Try again when that has ended";
   for (const status::Member& member : survey.members)
     if (!member.slots.empty() && !member.report.failure.empty())

@@ -293,9 +293,13 @@ uint64_t WorkOfPayload(std::string_view payload) {
 
 void Restore(CommandContext& ctx) {
   const std::string_view key = ctx.argv[1], payload = ctx.argv[3];
-  ctx.services.activity.imported_us = ctx.now.mono_us;
+  ActivityLog& activity = ctx.services.activity;
+  ++activity.restored_keys;
   // With this invalid request, `tessera-cluster restore` checks that it may write.
-  if (payload.empty() && ctx.argv[2].starts_with('-')) ctx.services.activity.restore_client_id = ctx.session.id;
+  if (payload.empty() && ctx.argv[2].starts_with('-')) {
+    activity.restore_client_id = ctx.session.id;
+    activity.imported_us = ctx.now.mono_us;
+  }
   RestoreOptions options;
   if (!ReadRestoreOptions(ctx, options)) return;
   if (!options.replace && ctx.FindForWrite(key)) return ctx.reply.Error("BUSYKEY Target key name already exists.");

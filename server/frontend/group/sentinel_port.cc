@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/error_kind.h"
 #include "protocol/resp_parser.h"
 #include "server/acl/users.h"
 #include "server/execution/permissions.h"
@@ -13,6 +14,7 @@
 #include "server/frontend/listeners.h"
 #include "server/net/event_loop.h"
 #include "server/net/tcp_link.h"
+#include "server/records/activity_log.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/rows/command_table.h"
@@ -140,7 +142,14 @@ class SentinelPort::Client final : public SessionLink {
                               .now_us = port_.loop_.now().mono_us,
                               .uptime_s = (port_.loop_.now().mono_us - services.stats.started_us) / 1'000'000,
                               .connected_clients = port_.clients_.size()};
+    const uint64_t errors = session_.reply.error_count();
     sentinel::Execute(context);
+    // Libraries try commands that a Sentinel does not have.
+    const std::string_view code = session_.reply.last_error_code();
+    if (session_.reply.error_count() != errors && IsErrorOf(code, ErrorKind::kWrongPass, ErrorKind::kNoAuth))
+      services.activity.errors.Add(services.commands,
+                                   {.code = fmt::format("{} on sentinel-port", code), .client = session_.peer},
+                                   context.now_us);
   }
 
   bool IsAclUser() const { return session_.user != acl::User::Unjudged(); }

@@ -20,6 +20,7 @@
 #include "server/cluster/shards/shards.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/execution/command_accounting.h"
 #include "server/execution/draws.h"
 #include "server/execution/server_state.h"
 #include "server/proxy/cross_slot/accounting.h"
@@ -409,7 +410,11 @@ class Driver final : public Operation {
   }
 
   void Fail(std::string_view error) override {
-    if (error == transactions::kWatchBroken) return Finish(NullArray());
+    const bool is_conflict = error == transactions::kWatchBroken;
+    const bool has_command = !is_exec() && plan_ && !plan_->commands.empty();
+    const CommandRow* row = has_command ? plan_->commands.front().row : client_.session().last_command;
+    RecordClientError(client_.services(), client_.session(), {is_conflict ? kWatchFailure : CodeForStatus(error), row});
+    if (is_conflict) return Finish(NullArray());
     using enum ErrorKind;
     const bool keeps_its_code = !is_exec() || IsErrorOf(error, kClusterDown, kCrossSlot, kUncommitted, kApplied);
     if (keeps_its_code) return Finish(fmt::format("-{}\r\n", error));

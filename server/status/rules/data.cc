@@ -128,6 +128,9 @@ Verdict FindEvictionBurst(const Suspect& node) {
                     [peak](const LastHour::Step& step) { return step[LastHour::kEvictions] >= peak / 5; });
   if (peak < kPeakMin || busy_steps > kBusyStepsMax || 3 * busy_steps > steps) return std::nullopt;
   const int64_t evicted = history.Sum(LastHour::kEvictions, kFiveMinutesS);
+  // A cache that has just become full still serves its readers.
+  const int64_t hits = history.Sum(LastHour::kHits, kMinuteS), misses = history.Sum(LastHour::kMisses, kMinuteS);
+  if (hits > 4 * misses && history.Sum(LastHour::kEvictions, kMinuteS) < hits) return std::nullopt;
   return Evidence{evicted,
                   fmt::format("evicted {} in the last 5 minutes, far more than usual", Counted(evicted, "key")),
                   "Look for a new prefix or a large key in the memory report, or raise maxmemory."};

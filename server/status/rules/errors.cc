@@ -1,6 +1,7 @@
 // Requests that fail, and connections that the node refuses or closes.
 #include <algorithm>
 
+#include "protocol/error_kind.h"
 #include "server/records/client_errors.h"
 #include "server/status/rules/rule.h"
 
@@ -23,6 +24,7 @@ std::string_view RemedyForError(std::string_view code) {
       {"OOM", "Raise maxmemory, or add shards. tessera-cluster memory shows what fills the memory."},
       {"MISCONF", "The node cannot save. Its log names the disk's error."},
       {"NOREPLICAS", "Too few replicas are in sync. Bring one back."},
+      {"UNCOMMITTED", "Such a write may have been applied. Check the replicas, the disk and the links between nodes."},
       {"BUSY", "A script ran for too long. Find it in the slow log."},
       {kUnknownCommandFailure,
        "The client needs a command that is missing or renamed. Its error message has the name."},
@@ -49,9 +51,15 @@ bool IsMostOfItsCommand(const NodeActivity& activity, const ErrorCount& error) {
   return load == activity.commands.end() ? !error.command.empty() : 2 * error.count >= load->calls;
 }
 
+bool IsSteadyFailure(const NodeActivity& activity, const ErrorCount& error) {
+  constexpr int64_t kSecondsMin = 10, kErrorsMin = 100;
+  if (error.is_routine != 0 || error.seconds < kSecondsMin) return false;
+  return error.count >= std::max(kErrorsMin, activity.requests / 1000) || IsMostOfItsCommand(activity, error);
+}
+
 // A failover causes a short burst of errors, so a small share counts only if it lasts.
 Verdict FindErrors(const Suspect& node) {
-  constexpr int64_t kErrorsMin = 10, kLastingS = 4, kSteadyErrorsMin = 100, kSteadyS = 10;
+  constexpr int64_t kErrorsMin = 10, kLastingS = 4;
   const NodeActivity& activity = node.activity;
   ErrorCount worst;
   for (const ErrorCount& error : activity.errors)
@@ -62,9 +70,15 @@ Verdict FindErrors(const Suspect& node) {
   const bool goes_on = lasts && activity.recent_failures >= kErrorsMin;
   const int64_t failures = goes_on ? activity.recent_failures : activity.failures;
   const int64_t requests = std::max(failures, goes_on ? activity.recent_requests : activity.requests);
-  const bool is_steady =
-      worst.seconds >= kSteadyS && (worst.count >= kSteadyErrorsMin || IsMostOfItsCommand(activity, worst));
-  if (100 * failures < (lasts ? 1 : 10) * requests && !is_steady) return std::nullopt;
+  if (100 * failures < (lasts ? 1 : 10) * requests) {
+    const auto steady = std::ranges::find_if(activity.errors,
+                                             [&](const ErrorCount& error) { return IsSteadyFailure(activity, error); });
+    if (steady == activity.errors.end()) return std::nullopt;
+    return Evidence{
+        steady->count,
+        fmt::format("failed {} in the last minute with {}", Counted(steady->count, "request"), DescribeError(*steady)),
+        RemedyForError(steady->code)};
+  }
   return Evidence{failures,
                   fmt::format("failed {} of {} in the last {}, most often with {}", PercentText(failures, requests),
                               Counted(requests, "request"), goes_on ? "5 seconds" : "minute", DescribeError(worst)),
@@ -80,7 +94,9 @@ Verdict FindEndlessRetries(const Suspect& node) {
     for (const ErrorCount& other : node.activity.errors) with_code += other.code == error.code ? other.recent : 0;
     if (error.is_routine == 0 || error.seconds < kSecondsMin || with_code < kRecentMin) continue;
     const int64_t requests = std::max(with_code, node.activity.recent_requests);
-    if (5 * with_code < requests && !IsMostOfItsCommand(node.activity, error)) continue;
+    const bool defeats_command = (error.code == kWatchFailure || IsErrorOf(error.code, ErrorKind::kNoScript)) &&
+                                 IsMostOfItsCommand(node.activity, error);
+    if (5 * with_code < requests && !defeats_command) continue;
     KeepWorse(worst, {error.recent,
                       fmt::format("keeps rejecting {} of its requests, most often with {}",
                                   PercentText(with_code, requests), DescribeError(error)),

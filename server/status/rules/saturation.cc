@@ -67,9 +67,9 @@ Verdict FindSmallCache(const Suspect& node) {
   constexpr int64_t kCountMin = 500;
   const LastHour& history = node.activity.history;
   const int64_t evicted = history.Sum(LastHour::kEvictions, kMinuteS), keys = node.activity.memory.keys;
-  const int64_t hits = history.Sum(LastHour::kHits, LastHour::kStepS),
-                misses = history.Sum(LastHour::kMisses, LastHour::kStepS);
-  if (!node.is_primary() || evicted < std::max(kCountMin, keys) || misses < std::max(kCountMin, 2 * hits))
+  const int64_t window_s = history.Sum(LastHour::kMisses, 0) >= kCountMin ? 0 : LastHour::kStepS;
+  const int64_t hits = history.Sum(LastHour::kHits, window_s), misses = history.Sum(LastHour::kMisses, window_s);
+  if (!node.is_primary() || evicted < std::max(kCountMin, keys) || misses < std::max(kCountMin, hits))
     return std::nullopt;
   return Evidence{misses,
                   fmt::format("evicted {} in the last minute and holds only {}, and {} of its reads miss",

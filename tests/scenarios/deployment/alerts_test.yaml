@@ -122,6 +122,18 @@ tests:
         exp_alerts:
           - exp_labels: {job: tessera, instance: a, severity: warning, kind: crash}
             exp_annotations: {summary: "a has had 4 events of the kind crash within 15 minutes."}
+  - name: TesseraNodeFlaps
+    interval: 1m
+    input_series:
+      - {series: 'redis_repeated_events{job="tessera",instance="a",kind="node_failure"}', values: 1 2}
+      - {series: 'redis_repeated_events{job="tessera",instance="b",kind="node_failure"}', values: 1 2}
+    alert_rule_test:
+      - {alertname: TesseraNodeFlaps, eval_time: 0m}
+      - alertname: TesseraNodeFlaps
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: tessera, severity: warning}
+            exp_annotations: {summary: "A node keeps failing and returning. tessera-cluster status names it."}
   - name: TesseraDown
     interval: 1m
     input_series:

@@ -3,6 +3,7 @@
 import os
 
 from support.cluster_tool import tool
+from support.findings import as_on_a_quiet_machine
 from support.group import Group
 from support.http import get
 from support.ports import free_port
@@ -26,7 +27,7 @@ def value_of(options, option, text, *arguments):
 
 
 def status_of(options, server):
-    return tool(options.server, "status", server.address, "--timeout", 60)
+    return as_on_a_quiet_machine(tool(options.server, "status", server.address, "--timeout", 60))
 
 
 def test_lists_of_nodes_add_up_within_a_file(options):
@@ -139,7 +140,7 @@ def test_the_status_warns_if_one_failure_would_stop_failover(options):
     for server in cluster.servers:
         server.call("CONFIG", "SET", "cluster-voters", "all")
     eventually(lambda: "Healthy" in status_of(options, cluster.servers[0]), 60, interval_s=0.5)
-    eventually(lambda: all("Healthy" in get(port, "/status")[1] for port in ports), 60, interval_s=0.5)
+    eventually(lambda: all("Healthy" in as_on_a_quiet_machine(get(port, "/status")[1]) for port in ports), 60, interval_s=0.5)
 
 
 def test_a_member_that_differs_is_named_with_the_cause(options):

@@ -54,6 +54,7 @@ def test_errors_are_a_problem_while_they_last(options):
         (("HELLO", 3, "AUTH", "secret", "shop"), "WRONGPASS for HELLO of the user '(unknown)'"),
         (("GRAPH.QUERY", "g"), "ERR unknown command"),
         (("EVAL", "return redis.error_reply('QUOTA exceeded')", 0), "QUOTA for EVAL"),
+        (("EVAL", "return redis.error_reply('cart:17 is locked')", 0), "with ERR for EVAL"),
         (("EVAL", "return redis.call('LPOP', 'text')", 0), "WRONGTYPE for EVAL"),
     ],
 )
@@ -78,6 +79,17 @@ def test_errors_that_clients_handle_do_not_count(options):
     equal(set(findings(options, cluster.source)) - OF_THE_MACHINE, set())
     with load_on(cluster.source, [("GET", "a")] * 10, 0.1):
         wait_for_finding(options, cluster.target, "Endless retries", "MOVED for GET")
+
+
+def test_errors_on_proxy_port_count_once_and_among_all_its_requests(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", proxy_max_transfer="1mb")
+    client = connect(cluster.target)
+    client.pipeline([*[("GET", "a")] * 3000, *[("GET",)] * 15])
+    assert "Errors" not in findings(options, cluster.source)
+    client.ok("SET", "a", "x" * 2_000_000)
+    contains(client("RENAME", "a", "b"), b"proxy-max-transfer")
+    errors = report(options.server, "top", cluster.source.address, "--timeout=60")["errors"]
+    equal([(row["command"], row["count"]) for row in errors], [("GET", 15), ("RENAME", 1)])
 
 
 def test_a_forgotten_pause_and_an_endless_script_on_another_shard(options):

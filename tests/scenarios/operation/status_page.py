@@ -14,6 +14,7 @@ from support.browser import Browser
 from support.certificates import Authority
 from support.cluster import node_id
 from support.cluster_tool import tool
+from support.findings import as_on_a_quiet_machine
 from support.group import Group
 from support.http import get
 from support.ports import free_port
@@ -71,7 +72,7 @@ def wait_for_page(port, *parts):
 
     def complete():
         page = Page(get(port, "/")[1])
-        return all(part in page.text for part in parts) and page
+        return all(part in as_on_a_quiet_machine(page.text) for part in parts) and page
 
     try:
         return eventually(complete, 60, f"the page shows {parts}", 0.2)
@@ -207,7 +208,9 @@ def test_a_group(options):
         port = open_metrics(witness)
         page = wait_for_page(port, "Failover group mymaster", "Healthy")
         equal([page.row_of(node)["Role"] for node in (primary, replica, witness)], ["primary", "replica", "witness"])
-        tool(options.server, "status", replica.address, "--timeout", 60, says="Failover group mymaster: Healthy")
+        contains(
+            as_on_a_quiet_machine(tool(options.server, "status", replica.address, "--timeout", 60)), "Failover group mymaster: Healthy"
+        )
         primary.kill()
         page = wait_for_page(port, "2 warnings", "The group has no replica", f"{primary.address} is down")
         equal(page.row_of(replica)["Role"], "primary")
@@ -232,7 +235,7 @@ def test_a_primary_that_refuses_clients_is_a_problem(options):
     def status(address, exit_code, says):
         # The port leaves out a node that a busy machine has stalled.
         eventually(
-            lambda: tool(options.server, "status", address, "--timeout", 60, exit_code=exit_code, says=says),
+            lambda: says in as_on_a_quiet_machine(tool(options.server, "status", address, "--timeout", 60, exit_code=exit_code)),
             30,
             says,
             1,

@@ -2,6 +2,7 @@
 
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_tool import report, tool
+from support.findings import as_on_a_quiet_machine
 from support.http import get
 from support.ports import free_port
 from support.scenario import contains, equal
@@ -14,7 +15,7 @@ SURVIVES = "Survives the loss of any one of 3 zones"
 
 def wait_for_status(options, server, *parts):
     def shown():
-        text = tool(options.server, "status", server.address, "--timeout=60")
+        text = as_on_a_quiet_machine(tool(options.server, "status", server.address, "--timeout=60"))
         for part in parts:
             contains(text, part)
         return text

@@ -59,13 +59,18 @@ groups:
       # Repetition.
       - alert: TesseraEventRepeats
         expr: >-
-          redis_repeated_events{job="tessera",kind=~"crash|node_failure"} >= 2
+          redis_repeated_events{job="tessera",kind="crash"} >= 2
           or redis_repeated_events{job="tessera",kind=~"role_change|full_sync"} >= 3
           or redis_repeated_events{job="tessera",kind="restart"} >= 4
           or redis_repeated_events{job="tessera",kind="partial_sync"} >= 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has had {{ $value }} events of the kind {{ $labels.kind }} within 15 minutes."
+      - alert: TesseraNodeFlaps
+        expr: max by (namespace, job) (redis_repeated_events{job="tessera",kind="node_failure"}) >= 2
+        labels: {severity: warning}
+        annotations:
+          summary: A node keeps failing and returning. tessera-cluster status names it.
       # The state of the nodes.
       - alert: TesseraDown
         expr: up{job="tessera"} == 0
