@@ -40,6 +40,7 @@ struct SaveState {
 // The slots have another owner now.
 struct DropKeysInSlots {
   SlotSet slots;
+  bool expects_no_keys = false;  // the slots were migrated key by key, so a remaining key is lost
 };
 // Replicate from this node, instead of any other.
 struct FollowPrimary {

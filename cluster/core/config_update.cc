@@ -14,7 +14,7 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
     if (*shard != claimant->shard_id) SetShard(claimant, *shard);
   }
   size_t taken_from_ours = 0;
-  SlotSet lost, insisted_on;
+  SlotSet lost, moved_by_key, moved_atomically, insisted_on;
   const NodeView* replaced = nullptr;  // by the claimant, in a failover
   const NodeView* compared = nullptr;
   std::strong_ordering by_term = std::strong_ordering::equal;
@@ -48,6 +48,8 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
     }
     if (current == &me()) {
       lost.set(slot);
+      moved_by_key[slot] = migrating_to[slot] == claimant;
+      moved_atomically[slot] = migrations.IsReleasedTo(slot, claimant->id) || in_sync.transfers().held().test(slot);
       migrating_to[slot] == claimant ? WantDurableSaveOfMovedSlot() : WantDurableSave();
       if (!in_sync.state().on || claimant->shard_id != me().shard_id) migrating_to.Close(slot);  // see BecomeReplicaOf
     }
@@ -97,12 +99,15 @@ void Core::Impl::LearnClaims(NodeView* claimant, Epoch epoch, const SlotSet& cla
   LeaveSubReplication();
   emptied |= lost;
   if (lost.any() && IsPrimary(me())) {
-    Say(Severity::kWarning, "Lost {} slots to {}; dropping their keys{}", lost.count(), NodeName(*claimant),
-        loading ? " once all are loaded" : "");
+    if (!loading && (lost == moved_by_key || lost == moved_atomically))
+      Say(Severity::kNotice, "Moved {} slots to {}", lost.count(), NodeName(*claimant));
+    else
+      Say(Severity::kWarning, "Lost {} slots to {}; dropping their keys{}", lost.count(), NodeName(*claimant),
+          loading ? " once all are loaded" : "");
     if (loading)
       lost_while_loading |= lost;
     else
-      Emit(DropKeysInSlots{lost});
+      Emit(DropKeysInSlots{.slots = lost, .expects_no_keys = lost == moved_by_key});
   }
 }
 

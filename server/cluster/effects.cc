@@ -32,6 +32,12 @@ namespace {
 
 log::Level LevelOf(cluster::Severity severity) { return static_cast<log::Level>(severity); }
 
+void WarnOfRemainingKeys(const store::Keyspace& keyspace, const cluster::SlotSet& slots) {
+  for (size_t slot = cluster::FirstSlot(slots); slot < cluster::kSlotCount; slot = cluster::NextSlot(slots, slot))
+    if (const uint64_t keys = keyspace.CountInSlot(static_cast<uint16_t>(slot)); keys != 0)
+      log::Warning("Lost slot {} before all its keys were migrated; dropping {} keys", slot, keys);
+}
+
 }  // namespace
 
 // A command's change must survive the process once the command has replied. Keys may leave the node next, and only the
@@ -97,7 +103,10 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
     }
     void operator()(const cluster::CloseLink& close) { shell.bus_->Close(close.link); }
     void operator()(const cluster::SaveState& save) { shell.StartSave(save); }
-    void operator()(const cluster::DropKeysInSlots& drop) { shell.DropKeys(drop.slots); }
+    void operator()(const cluster::DropKeysInSlots& drop) {
+      if (drop.expects_no_keys) WarnOfRemainingKeys(shell.services_.keyspace, drop.slots);
+      shell.DropKeys(drop.slots);
+    }
     void operator()(const cluster::FollowPrimary& follow) { shell.Follow(follow.id, follow.endpoint); }
     void operator()(const cluster::StopFollowing&) { shell.services_.replication.StopFollowing(); }
     void operator()(const cluster::BecomePrimary&) {
