@@ -219,6 +219,9 @@ void InSync::ActOnRecordedSet(Decisions& out) {
     if (IsRival(id) && (!term_recorded_ || std::ranges::count(leaving, id) != 0)) rival = id;
   term_recorded_ |= !rival;
   set_recorded_ = !rival && set_.Recorded().size() == set_.Published().size();
+  // A rival that responds soon takes over or withdraws, as in every planned failover.
+  if (const NodeView* node = rival ? view_.nodes.Find(*rival) : nullptr; node != nullptr && !node->is(kPfail | kFail))
+    rival.reset();
   ReportObstacle(rival ? fmt::format("node {} stood for election and may have won. If it is gone for good, remove it "
                                      "with CLUSTER FORGET",
                                      rival->view())
