@@ -322,7 +322,9 @@ Decisions Election::CountVotes(bool manual) {
 
   CLUSTER_INVARIANT(attempt_.requested && !attempt_.votes.empty());
   CLUSTER_INVARIANT(view_.replication.dataset != Dataset::kLoading);
-  Decisions out = {Notice("Election won in epoch {}: this node is now the primary", attempt_.epoch)};
+  Note won = Notice("Election won in epoch {}: this node is now the primary", attempt_.epoch);
+  if (!manual) won.severity = Severity::kWarning;
+  Decisions out = {won};
   if (!manual) out.Append(in_sync_.WarnIfNotInSync());
   out.Add(decide::TakeOver{.epoch = attempt_.epoch, .checked = !forced && !manual_.primary_restarted()});
   return out;

@@ -23,6 +23,7 @@ namespace {
 constexpr int64_t kRetryMs = 1000;
 // After a refusal that will not change by itself; doubled from one to the next.
 constexpr int64_t kRetryRefusedMs = 10'000, kRetryRefusedMaxMs = 320'000;
+constexpr int64_t kQuietOutageMs = 3000;
 constexpr size_t kHandshakeLineMax = 4096;
 
 }  // namespace
@@ -79,26 +80,30 @@ void PrimaryLink::Connect() {
 void PrimaryLink::LinkClosed(const std::string& reason) {
   switch (state_) {
     case State::kConnecting:
-      return Drop("Error condition on socket for SYNC: " + reason);
+      return Drop("Error condition on socket for SYNC: " + reason, TryAgain::kSoonQuietly);
     case State::kHandshake:
-      return Drop("Master did not respond to command during SYNC handshake: " + reason);
+      return Drop("Master did not respond to command during SYNC handshake: " + reason, TryAgain::kSoonQuietly);
     case State::kReceiving:
       return Drop("I/O error trying to sync with MASTER: connection lost: " + reason);
     case State::kOnline:
     case State::kWaiting:
     case State::kLoading:
-      return Drop("Connection with master lost: " + reason);
+      return Drop("Connection with master lost: " + reason, TryAgain::kSoonQuietly);
   }
 }
 
 void PrimaryLink::Drop(const std::string& why, TryAgain again) {
   int64_t wait_ms = kRetryMs;
   if (again == TryAgain::kLater) wait_ms = std::min(kRetryRefusedMs << std::min(refusals_++, 10), kRetryRefusedMaxMs);
-  if (state_ == State::kOnline || why != last_refusal_) {
+  const int64_t outage_ms = online() ? 0 : loop_.now().mono_ms() - down_since_ms_;
+  const bool warns = again != TryAgain::kSoonQuietly || outage_ms >= kQuietOutageMs;
+  if (online() || why != last_refusal_ || warns != has_warned_) {
     const std::string when =
-        again == TryAgain::kSoon ? "every second" : fmt::format("in {} seconds, or on REPLICAOF", wait_ms / 1000);
-    log::Warning("{} (primary {}:{}; trying again {})", why, host_, port_, when);
+        again != TryAgain::kLater ? "every second" : fmt::format("in {} seconds, or on REPLICAOF", wait_ms / 1000);
+    const std::string line = fmt::format("{} (primary {}:{}; trying again {})", why, host_, port_, when);
+    warns ? log::Warning("{}", line) : log::Notice("{}", line);
   }
+  has_warned_ = warns;
   last_refusal_ = why;
   Disconnect();
   next_try_ms_ = loop_.now().mono_ms() + wait_ms;

@@ -95,7 +95,8 @@ class PrimaryLink {
 
  private:
   // kLater: the same would happen again, at a price for the primary.
-  enum class TryAgain : uint8_t { kSoon, kLater };
+  // kSoonQuietly: a planned failover or restart causes this too, so it is a warning only if the link stays down.
+  enum class TryAgain : uint8_t { kSoon, kSoonQuietly, kLater };
   void Connect();
   void Drop(const std::string& why, TryAgain again = TryAgain::kSoon);
   void Disconnect();
@@ -149,6 +150,7 @@ class PrimaryLink {
   int refusals_ = 0;          // in a row, that will not change by themselves
   bool skips_ping_ = false;   // a primary at maxclients takes a connection that begins with PING for a client
   std::string last_refusal_;  // logged once, not once a second
+  bool has_warned_ = false;   // of last_refusal_
 
   int64_t next_size_warning_ms_ = 0;
 

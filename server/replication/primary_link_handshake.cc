@@ -90,12 +90,14 @@ void PrimaryLink::NextStep(Step step) {
 bool PrimaryLink::OnHandshakeLine(std::string_view line) {
   if (line.empty()) return true;  // a primary that prepares a snapshot sends line feeds
   const bool refused = line[0] == '-';
+  const bool for_now = IsErrorOf(line, ErrorKind::kLoading, ErrorKind::kNoMasterLink);
+  const TryAgain again = for_now ? TryAgain::kSoonQuietly : TryAgain::kSoon;
   switch (step_) {
     case Step::kPing:
       skips_ping_ = IsErrorOf(line, ErrorKind::kTooManyClients);
       if (line[0] != '+' && !IsErrorOf(line, ErrorKind::kNoAuth) && !IsErrorOf(line, ErrorKind::kNoPerm) &&
           !IsErrorOf(line, ErrorKind::kMisconf))  // its disk fails: the more reason to take the data from it
-        return Drop(fmt::format("Error reply to PING from master: '{}'", line)), false;
+        return Drop(fmt::format("Error reply to PING from master: '{}'", line), again), false;
       log::Notice("Master replied to PING, replication can continue...");
       break;
     case Step::kAuth:
@@ -168,9 +170,9 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     link_->ReadInPieces(true);  // the image is checked as it arrives, while clients read the old data
     return true;
   }
-  const bool for_now = IsErrorOf(line, ErrorKind::kLoading, ErrorKind::kNoMasterLink);
   Drop(for_now ? fmt::format("Master is currently unable to PSYNC but should be in the future: {}", line)
-               : fmt::format("Master does not support PSYNC or is in error state (reply: {})", line));
+               : fmt::format("Master does not support PSYNC or is in error state (reply: {})", line),
+       again);
   return false;
 }
 

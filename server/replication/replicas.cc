@@ -420,7 +420,10 @@ void Replicas::Acknowledge(Session& session, int64_t offset, int64_t fsynced) {
 
 void Replicas::Forget(Session& session) {
   if (session.replica) session.replica->probe.reset();
-  if (std::erase(replicas_, &session) != 0)
+  if (std::erase(replicas_, &session) == 0) return;
+  if (session.replica->only_image || session.replica->is_follower)
+    log::Notice("The backup or copy at {} has disconnected", session.peer);
+  else
     log::Notice("Connection with replica {}:{} lost", AddressOf(session), session.replica->port);
 }
 
