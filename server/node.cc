@@ -375,9 +375,11 @@ void Node::Shell::WatchSignals() {
   signals = std::make_unique<StopSignals>(loop.urgent(), [this](int signal) {
     // A second signal while the first is still being obeyed means it.
     const bool again = lifecycle.signalled();
-    log::Warning("Received {}, {}",
-                 signal == SIGTERM ? "SIGTERM scheduling shutdown..." : "SIGINT scheduling shutdown...",
-                 again ? "for the second time: not waiting any longer" : "finishing the work in progress");
+    const std::string_view name = signal == SIGTERM ? "SIGTERM" : "SIGINT";
+    if (again)
+      log::Warning("Received {} scheduling shutdown..., for the second time: not waiting any longer", name);
+    else
+      log::Notice("Received {} scheduling shutdown..., finishing the work in progress", name);
     if (again && signal == SIGINT) std::_Exit(1);
     auto options =
         ShutdownOptionsOf(signal == SIGTERM ? config.shutdown_on_sigterm : config.shutdown_on_sigint, bus != nullptr);

@@ -320,7 +320,7 @@ bool Lifecycle::Finish() {
     log::Warning("Shutting down although saving failed{}: {}", elsewhere ? holder : "", error.text());
   }
   if (!signalled_) TellSystemd(services_.config, "STOPPING=1");
-  log::Warning("Tessera is now ready to exit, bye bye...");
+  log::Notice("Tessera is now ready to exit, bye bye...");
   exit_code_ = 0;
   loop_.Stop();
   return true;

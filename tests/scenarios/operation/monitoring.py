@@ -344,4 +344,4 @@ def test_log_formats(options):
     server.call("CONFIG", "SET", "log-format", "logfmt")
     equal(server.terminate(), 0)
     last_words = next(line for line in server.log().splitlines() if "bye bye" in line)
-    assert re.fullmatch(rf'pid={server.pid} role=primary timestamp="[^"]+" level=warning message="[^"]+"', last_words), last_words
+    assert re.fullmatch(rf'pid={server.pid} role=primary timestamp="[^"]+" level=notice message="[^"]+"', last_words), last_words
