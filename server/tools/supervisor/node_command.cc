@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
+
+#include "protocol/args.h"
 #include "server/config/option.h"
 #include "server/config/special_options.h"
 #include "server/net/socket_address.h"
@@ -25,7 +28,7 @@ class NodeCommandBuilder {
     SetUnlessGiven("maxmemory", std::to_string(setup_.memory_bytes));
     Set("maxmemory-share", config::ShareText(shares.maxmemory));
     Set("container-share", config::ShareText(shares.container));
-    if (shares.disk_bytes != 0) Set("tiering-max-size", shares.disk_bytes);
+    if (shares.disk_bytes != 0) Replace("tiering-max-size", shares.disk_bytes);
     return command_;
   }
 
@@ -33,6 +36,19 @@ class NodeCommandBuilder {
   void Set(std::string_view name, const auto& value) {
     command_.push_back(fmt::format("--{}", name));
     command_.push_back(fmt::format("{}", value));
+  }
+
+  // For a value that is derived from the operator's. The node would warn if its command line had both.
+  void Replace(std::string_view name, const auto& value) {
+    const auto is_option = [](const std::string& argument) { return argument.starts_with("--"); };
+    for (auto option = std::ranges::find_if(command_, is_option); option != command_.end();) {
+      // The first value may look like an option.
+      const bool awaits_value = option + 1 != command_.end() && option->find(' ') == std::string::npos &&
+                                !protocol::EqualsIgnoreCase(*option, "--save");
+      const auto next = std::find_if(option + (awaits_value ? 2 : 1), command_.end(), is_option);
+      option = protocol::EqualsIgnoreCase(option->substr(2), name) ? command_.erase(option, next) : next;
+    }
+    Set(name, value);
   }
 
   void SetUnlessGiven(std::string_view name, std::string_view value) {
@@ -49,7 +65,7 @@ class NodeCommandBuilder {
   }
 
   void SetFiles() {
-    Set("dir", directory_.NodePath(number_));
+    Replace("dir", directory_.NodePath(number_));
     Set("cluster-config-file", kClusterConfigFile);
     SetUnlessGiven("appendonly", "yes");
     // A node would look for a relative path in its own directory.
@@ -57,16 +73,16 @@ class NodeCommandBuilder {
       const bool is_tls_path = name.starts_with("tls-") && (name.ends_with("-file") || name.ends_with("-dir"));
       if (!is_tls_path && name != "aclfile" && name != "cluster-join-secret-file") continue;
       const std::string path = config::OptionText(setup_.config, *config::FindOption(name));
-      if (!path.empty() && !path.starts_with('/')) Set(name, persistence::JoinPath(setup_.config.dir, path));
+      if (!path.empty() && !path.starts_with('/')) Replace(name, persistence::JoinPath(setup_.config.dir, path));
     }
   }
 
   void SetPorts() {
-    Set("bind", fmt::format("{}", fmt::join(setup_.bind, " ")));
-    Set(setup_.uses_tls() ? "tls-port" : "port", setup_.PortOf(number_));
+    Replace("bind", fmt::format("{}", fmt::join(setup_.bind, " ")));
+    Replace(setup_.uses_tls() ? "tls-port" : "port", setup_.PortOf(number_));
     if (setup_.uses_tls())
       for (const char* name : {"tls-cluster", "tls-replication"}) Set(name, "yes");
-    if (setup_.config.metrics_port != 0) Set("metrics-port", setup_.config.metrics_port + number_ - 1);
+    if (setup_.config.metrics_port != 0) Replace("metrics-port", setup_.config.metrics_port + number_ - 1);
     // The clients of a surplus node would be disconnected when it leaves.
     Set("proxy-port", setup_.IsSurplus(number_) ? 0 : setup_.shared_port);
     Set("proxy-port-shared", "yes");
