@@ -45,6 +45,7 @@ Progress::Progress() : on_terminal_(IsOnTerminal()) {}
 void Progress::Update(std::string_view line) {
   if (!due()) return;
   next_ = Deadline(on_terminal_ ? 1 : 5);
+  logged_state_.clear();
   if (!on_terminal_) return Note(line);
   ClearTerminalLine();
   // A line that wraps could not be rewritten.
@@ -70,6 +71,12 @@ void Progress::Update(std::string_view line, const Work& work) {
   const uint64_t percent = std::min(work.done, work.total) * 100 / work.total;
   if (on_terminal_) return Update(fmt::format("{} {}%, {}  {}", BarOf(percent), percent, speed, line));
   Update(fmt::format("{} ({}%, {})", line, percent, speed));
+}
+
+void Progress::UpdateIfChanged(std::string_view line, std::string_view state) {
+  if (!due() || (!on_terminal_ && state == logged_state_)) return;
+  Update(line);
+  logged_state_ = state;
 }
 
 void Progress::Note(std::string_view line) {

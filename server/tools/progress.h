@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <thread>
 
@@ -45,6 +46,8 @@ class Progress {
   void Update(std::string_view line);  // shows nothing unless it is due
   // Adds a bar, the rate and the time left. The rate counts from the first call of a step, which need not be due.
   void Update(std::string_view line, const Work& work);
+  // For work that has no end. A log gets no line while `state` is the same as at its last line.
+  void UpdateIfChanged(std::string_view line, std::string_view state);
   void Note(std::string_view line);  // a line that stays
 
   static void ClearTerminalLine();
@@ -60,6 +63,7 @@ class Progress {
   bool line_is_open_ = false;
   Deadline next_{1};
   std::optional<Step> step_;
+  std::string logged_state_;
 };
 
 }  // namespace tessera::tools

@@ -23,7 +23,9 @@ void ShowProgress(const std::vector<Feed*>& feeds, const FeedMetrics& metrics, P
   }
   const std::string line = (all.knows_lag ? metrics.Line() : metrics.Counts()) + all.obstacle;
   if (all.is_loading) return progress.Update(line, {Progress::Unit::kKeys, all.keys_read, all.keys_expected});
-  progress.Update(line);
+  constexpr double kUsualLagSecondsMax = 5;
+  const bool is_behind = !all.obstacle.empty() || (all.knows_lag && metrics.LagSeconds() > kUsualLagSecondsMax);
+  is_behind ? progress.Update(line) : progress.UpdateIfChanged(line, metrics.Counts());
 }
 
 Error RunFeed(const FeedJob& job, Feed& feed) {
