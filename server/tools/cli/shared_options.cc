@@ -11,6 +11,7 @@
 #include "cluster/base/text.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/config/text_file.h"
+#include "server/config/variable.h"
 #include "server/tools/cli/help.h"
 #include "server/tools/cli/url.h"
 #include "server/tools/local/commands.h"
@@ -61,6 +62,11 @@ std::string VariableText(const char* name) {
   return value != nullptr ? value : "";
 }
 
+std::string PasswordInVariable(const std::string& name) {
+  const auto file = config::ReadFile(VariableText((name + "_FILE").c_str()));
+  return file ? std::string(config::SecretIn(*file)) : VariableText(name.c_str());
+}
+
 // These variables configure the server in the same container, so their password must not go to another host.
 void TakeLoginOfOwnServer(Side& side) {
   const auto is_here = [](const Address& node) {
@@ -69,10 +75,11 @@ void TakeLoginOfOwnServer(Side& side) {
   if (!side.location.sentinel_name.empty()) return;
   ConnectionOptions& login = side.connection;
   if (!login.password.empty() || !login.user.empty() || !std::ranges::all_of(side.location.addresses, is_here)) return;
-  login.password = VariableText("TESSERA_PASSWORD");
-  if (const auto file = config::ReadFile(VariableText("TESSERA_PASSWORD_FILE")))
-    login.password = config::SecretIn(*file);
+  login.password = PasswordInVariable("TESSERA_PASSWORD");
   if (!login.password.empty()) login.user = VariableText("TESSERA_USER");
+  if (!config::ParseSwitch(VariableText("TESSERA_IN_IMAGE")).value_or(false)) return;
+  for (const char* name : {"REDIS_PASSWORD", "VALKEY_PASSWORD"})
+    if (login.password.empty()) login.password = PasswordInVariable(name);
 }
 
 bool IsHostAndPort(const std::string& operand) {
