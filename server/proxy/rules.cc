@@ -22,6 +22,13 @@ void RefuseOnThisPort(const Request& request) {
                                                  request.client.services().commands.FullName(request.row)));
 }
 
+// A data port would be bad advice, because its snapshot has only one shard.
+void RefuseReplication(const Request& request) {
+  request.client.Refuse(
+      request.row,
+      fmt::format("ERR '{}' is not available on proxy-port. Use tessera-cluster backup or copy", request.row.name));
+}
+
 template <void (*kForward)(const Request&)>
 void BetweenTransactions(const Request& request) {
   cross_slot::RunBetweenTransactions(request, kForward);
@@ -102,6 +109,8 @@ Rule RuleFor(Forwarding forwarding, bool may_block) {
 
     case kClusterOnly:
       return {RefuseAsStandalone};
+    case kNoReplication:
+      return {RefuseReplication};
     case kRefused:
       break;
   }

@@ -63,6 +63,7 @@ enum class Forwarding : uint8_t {
   // ---- nowhere
   kClusterOnly,  // with the error of a standalone server
   kRefused,
+  kNoReplication,  // refused, with the advice to use the tools
 };
 
 // How the replies of several slots or nodes become one. The proxy's merges.h and statistics.h describe each.

@@ -458,7 +458,7 @@ constexpr CommandRow kReplicationTable[] = {
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Exchanges replication settings and acknowledgements (internal).",
-     .across = {.forwarding = Forwarding::kRefused}},
+     .across = {.forwarding = Forwarding::kNoReplication}},
     {.name = "psync",
      .arity = -3,
      .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kWhilePaused,
@@ -468,7 +468,7 @@ constexpr CommandRow kReplicationTable[] = {
      .complexity = "O(1)",
      .summary = "Requests the replication stream from an offset (internal).",
      .args = kPsyncArgs,
-     .across = {.forwarding = Forwarding::kRefused}},
+     .across = {.forwarding = Forwarding::kNoReplication}},
     {.name = "sync",
      .arity = 1,
      .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kWhilePaused,
@@ -477,7 +477,7 @@ constexpr CommandRow kReplicationTable[] = {
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Requests the whole dataset and the replication stream (internal).",
-     .across = {.forwarding = Forwarding::kRefused}},
+     .across = {.forwarding = Forwarding::kNoReplication}},
 };
 
 }  // namespace
