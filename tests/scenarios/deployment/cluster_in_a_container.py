@@ -8,9 +8,12 @@ from compat.pair import Pair, Side
 from compat.proxy_port_test import compare_every_command
 from support.cluster_client import ClusterClient
 from support.containers import engine
+from support.every_tool import use_every_tool
 from support.ports import free_port, free_ports_in_a_row
+from support.process import run
 from support.resp import Client
 from support.scenario import contains, equal
+from support.supervisor import DATA
 from support.wait import eventually
 
 pytestmark = [pytest.mark.containers, pytest.mark.timeout(1800)]
@@ -26,10 +29,13 @@ class ClusterContainer:
     def __init__(self, image):
         self.image, self.names = image, []
 
-    def start(self, flags, command):
+    def start(self, flags, command, publishes_nodes=True):
         self.port, self.node_port = free_port(), free_ports_in_a_row(3)
         node_ports = f"{self.node_port}-{self.node_port + 2}"
-        flags = [*flags, f"-p127.0.0.1:{self.port}:6379", f"-p127.0.0.1:{node_ports}:{node_ports}"]
+        self.address = f"127.0.0.1:{self.port}"
+        flags = [*flags, f"-p{self.address}:6379"]
+        if publishes_nodes:
+            flags.append(f"-p127.0.0.1:{node_ports}:{node_ports}")
         flags += [f"--volumes-from={name}" for name in self.names[:1]]
         self.names.append(f"{engine.prefix}cluster-{self.port}")
         engine.run("-d", "--name", self.names[-1], "--no-healthcheck", *flags, self.image, *command, "--node-port", self.node_port)
@@ -85,3 +91,26 @@ def test_it_acts_as_one_server_and_keeps_its_data(options):
     container.start(["--user=999", "--cap-drop=all"], ["cluster", "--shards=2", "--requirepass", "two words"])
     container.check_data(2, "two words")
     container.stop()
+
+
+@pytest.mark.parametrize("password", [None, "secret"])
+def test_every_tool_needs_only_port_6379(options, password):
+    engine.require()
+    image = options.image or engine.image(options.server)
+    first, second = ClusterContainer(image), ClusterContainer(image)
+    for container, shards in ((first, 2), (second, 1)):
+        container.start([f"-eREDIS_PASSWORD={password}"] if password else [], ["cluster", "--shards", shards], publishes_nodes=False)
+    with pytest.raises(ConnectionRefusedError):
+        Client(first.node_port)
+    use_every_tool(options, first.address, second.address, password)
+    contains(first("tessera-cluster", "status"), f":{first.node_port + 1}")
+
+    login = ["-p", first.port, *(["-a", password] if password else [])]
+    redis_cli = ["redis-cli", "--no-auth-warning", *login]
+    equal(set(run([*redis_cli, "--scan"]).split()), set(DATA))
+    contains(run([*redis_cli, "--bigkeys"]), f"Sampled {len(DATA)} keys")
+    contains(run([*redis_cli, "--pipe"], input="SET a 1\r\nSET b 2\r\n"), "errors: 0, replies: 2")
+    contains(run([*redis_cli, "--rdb", "-"], check=False), "tessera-cluster backup")
+    contains(run(["redis-benchmark", *login, "-n", 200, "-r", 1000, "--csv"]), '"MSET (10 keys)"')
+    first.stop()
+    second.stop()

@@ -11,7 +11,7 @@ from support import namespaces
 from support.backups import new_path, new_server
 from support.certificates import Authority
 from support.cluster_tool import report, tool
-from support.copies import Follower, covered_now
+from support.every_tool import BACKUP_USER, use_every_tool
 from support.process import run, temporary_directory
 from support.proxy import Proxy
 from support.proxy_port import ProxiedShards
@@ -21,8 +21,6 @@ from support.supervisor import DATA, Supervisor, check_data, write_data
 from support.wait import eventually
 
 pytestmark = pytest.mark.extended
-
-BACKUP_USER = "backup on >b +info +cluster|nodes +client|reply +pubsub|numsub +replconf +psync +cluster|myshardid +cluster|txn".split()
 
 
 def test_the_nodes_do_not_depend_on_the_users(options):
@@ -141,29 +139,7 @@ def test_every_tool_needs_only_the_shared_port(options):
             cluster.start("--shards", shards, "--bind", "*", "--requirepass", "secret")
         first.wait_for_shape(2)
         second.wait_for_shape(1)
-        address = f"{network.hosts[0].address}:{first.port}"
-        url, other_url = f"redis://:secret@{address}", f"redis://:secret@{network.hosts[1].address}:{second.port}"
-        client = Client(first.port, host=network.hosts[0].address)
-        client.ok("AUTH", "secret")
-        client.ok("ACL", "SETUSER", *BACKUP_USER)
-        write_data(client)
-
-        equal(sum(node["keys"] for node in report(options.server, "status", url)["nodes"]), len(DATA))
-        for command in ("top", "memory", "colocate"):
-            tool(options.server, command, url)
-        path, changes = new_path(), new_path()
-        tool(options.server, "backup", path, address, "--user", "backup", password="b", says=f"2 shards (node {address})")
-        follower = Follower(options.server, "backup", changes, url).reports("covers the time")
-        moment = covered_now(options, changes)
-        follower.kill()
-        for arguments in ([path], [changes, "--until", moment]):
-            client.ok("FLUSHALL")
-            tool(options.server, "restore", *arguments, url)
-            check_data(client)
-        tool(options.server, "copy", url, other_url)
-        equal(report(options.server, "compare", url, other_url)["keys_compared"], len(DATA))
-        follower = Follower(options.server, "copy", url, other_url, "--overwrite")
-        eventually(lambda: report(options.server, "cut-over", url, other_url, "--watch=1s")["ok"], 60, "the copy ends", interval_s=0.5)
+        use_every_tool(options, f"{network.hosts[0].address}:{first.port}", f"{network.hosts[1].address}:{second.port}", "secret")
 
 
 def test_a_backup_through_a_tunnel_with_tls(options):
