@@ -272,6 +272,7 @@ void PrimaryLink::Received(std::string_view bytes) {
 
 void PrimaryLink::GoOnline() {
   state_ = State::kOnline;
+  was_online_ = true;
   replication_.deployment().AdoptFromPrimary(deployment_id_);
   last_io_ms_ = loop_.now().mono_ms();
   BeginStream();

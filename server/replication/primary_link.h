@@ -64,6 +64,7 @@ class PrimaryLink {
   bool synchronised_fully() const { return synchronised_fully_; }  // at least once, with this primary
   int64_t heard_ms() const { return heard_ms_; }            // 0 never; any byte, handshakes included
   int64_t down_since_ms() const { return down_since_ms_; }  // monotonic
+  bool was_online() const { return was_online_; }
   // Bytes of the stream that were received and are not applied yet.
   size_t unapplied_bytes() const { return unapplied_.size() + applied_.pending_bytes(); }
   // Received commands wait, and will be applied. False if their values cannot be read.
@@ -151,6 +152,7 @@ class PrimaryLink {
   bool skips_ping_ = false;   // a primary at maxclients takes a connection that begins with PING for a client
   std::string last_refusal_;  // logged once, not once a second
   bool has_warned_ = false;   // of last_refusal_
+  bool was_online_ = false;
 
   int64_t next_size_warning_ms_ = 0;
 

@@ -359,7 +359,11 @@ Replication::Figures Replication::figures() const {
       f.loading_loaded_bytes = loader->bytes_loaded();
       f.loading_saved_memory = loader->rdb().saved_memory;
     }
-    if (!primary_->online()) f.link_down_since_ms = primary_->down_since_ms();
+    // Sentinel does not promote a replica whose link has been down for long. As in Redis, that must not apply to one
+    // that has restarted with its data. Unlike in Redis, it does apply to an empty one.
+    bool has_keys = false;
+    for (int db = 0; db < services_.keyspace.database_count(); ++db) has_keys |= services_.keyspace.db(db).size() != 0;
+    if (!primary_->online() && (primary_->was_online() || !has_keys)) f.link_down_since_ms = primary_->down_since_ms();
   }
   return f;
 }

@@ -4,6 +4,7 @@ import os
 import pathlib
 import shutil
 
+from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.scenario import contains, equal
 from support.wait import eventually
@@ -35,3 +36,14 @@ def test_a_sentinel_promotes_a_replica(options):
     sentinel.call("SENTINEL", "SET", "main", "down-after-milliseconds", 2000, "failover-timeout", 5000)
     eventually(lambda: int(sentinel.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")[1]) == replica.port, 90, "the replica is promoted")
     equal(replica.call("GETSET", "k", "new"), b"v")
+
+
+def test_a_restarted_replica_stays_eligible_if_it_has_data(options):
+    def link_down_s(binary, keys):
+        replica = Server(binary, enable_debug_command="yes").start()
+        replica.client().pipeline([("DEBUG", "POPULATE", keys), ("SAVE",)])
+        replica.kill()
+        return int(replica.start(replicaof=[replica.host, free_port()]).info("replication")["master_link_down_since_seconds"])
+
+    equal([link_down_s(binary, 1) for binary in (options.reference, options.server)], [-1, -1])
+    assert link_down_s(options.server, 0) >= 0
