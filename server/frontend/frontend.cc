@@ -11,6 +11,7 @@
 #include "server/config/options.h"
 #include "server/frontend/group/group_ports.h"
 #include "server/proxy/proxy.h"
+#include "server/records/activity_log.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/replicas.h"
@@ -198,6 +199,7 @@ void Frontend::Cron() {
     if (idle_us > 0 && !connection->closed() && session.kind == SessionKind::kNormal && !session.is_blocked() &&
         !session.subscribed.any() && !session.monitoring && now_us - session.last_interaction_us > idle_us) {
       log::Verbose("Closing idle client {} ({})", session.id, session.peer);
+      services_.activity.idle_timeouts.Add(loop_.now().mono_us / 1'000'000, 1);
       connection->CloseNow("idle timeout");
     }
     if (connection->close_after_reply_ && now_us - session.last_interaction_us > kLastRepliesTimeoutUs)

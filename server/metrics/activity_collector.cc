@@ -122,6 +122,9 @@ void UpdateHistory(const Services& services, Now now) {
   const int64_t forwarded =
       log.forwarded_requests - std::exchange(log.counted_forwarded_requests, log.forwarded_requests);
   log.requests.Add(now.mono_us / 1'000'000, step[LastHour::kRequests] + forwarded);
+  const int64_t offset = services.replication.offset();
+  log.replicated_bytes.Add(now.mono_us / 1'000'000,
+                           std::max<int64_t>(offset - std::exchange(log.replicated_offset, offset), 0));
   if (!services.server_state.is_loading() && IsImporting(services, now)) log.imported_us = now.mono_us;
   constexpr int64_t kRestoredKeysMin = 50;  // an application may use RESTORE now and then
   if (std::exchange(log.restored_keys, 0) >= kRestoredKeysMin) log.imported_us = now.mono_us;

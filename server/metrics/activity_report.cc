@@ -151,6 +151,25 @@ void AddErrors(const Services& services, int64_t now_s, const Viewer& viewer, st
   }
 }
 
+void AddClosings(const char* reason, const LastMinute& counts, int64_t now_s, status::NodeActivity& report) {
+  if (counts.Sum(now_s) != 0)
+    report.closings.push_back({.code = reason, .count = counts.Sum(now_s), .seconds = counts.CountSeconds(now_s)});
+}
+
+// A lag in bytes says little, because a few kilobytes may be a minute of writes.
+void AddLateReplicas(const Services& services, Now now, status::NodeActivity& report) {
+  const ActivityLog& log = services.activity;
+  if (log.HasImportedLately(now.mono_us)) return;
+  for (const auto& replica : services.replication.figures().replicas) {
+    if (replica.state != "online" || replica.port == 0 || replica.acknowledged_offset == 0) continue;
+    const int64_t missing = log.replicated_offset - replica.acknowledged_offset;
+    int64_t age_s = 0;
+    while (age_s < LastMinute::kSeconds && log.replicated_bytes.Sum(now.mono_us / 1'000'000, age_s + 1) < missing)
+      ++age_s;
+    if (age_s != 0) report.late_replicas.push_back({status::Address{replica.ip, replica.port}.Text(), age_s});
+  }
+}
+
 void AddWaitTimes(const ClientWaits& waits, int64_t now_s, status::NodeActivity& report) {
   for (size_t cause = 0; cause < ClientWaits::kCauseCount; ++cause) {
     const ClientWaits::Times& times = waits.by_cause[cause];
@@ -237,6 +256,9 @@ status::NodeActivity ReportActivity(const Services& services, Now now, const Vie
   status::NodeActivity report = {.unix_s = now.unix_s(), .requests_per_s = log.requests_per_s, .history = log.history};
   const int64_t now_s = now.mono_us / 1'000'000;
   AddErrors(services, now_s, viewer, report);
+  AddClosings("the option timeout", log.idle_timeouts, now_s, report);
+  AddClosings("CLIENT KILL", log.killed_clients, now_s, report);
+  AddLateReplicas(services, now, report);
   AddWaitTimes(log.waits, now_s, report);
   AddSaturation(services, now_s, report);
   AddPast(services, now, report);

@@ -15,6 +15,7 @@
 #include "server/execution/command_accounting.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
+#include "server/rows/command_table.h"
 #include "server/scripting/scripts.h"
 
 namespace tessera::proxy {
@@ -294,7 +295,8 @@ void RequestQueue::AddScript(Part& part) {
   const std::vector<std::string_view> command = protocol::RawElements(CommandIn(part.request));
   const std::string* code = command.size() > 1 ? services_.scripts.CodeOf(protocol::RawText(command[1])) : nullptr;
   if (code == nullptr || std::exchange(part.has_code, true)) {
-    RecordClientError(services_, session_, {"NOSCRIPT"});
+    const CommandRow* row = command.empty() ? nullptr : services_.commands.FindTop(protocol::RawText(command[0]));
+    RecordClientError(services_, session_, {"NOSCRIPT", row});
     return Answer(part, "-NOSCRIPT No matching script. Please use EVAL.\r\n");
   }
   std::string directive;

@@ -62,7 +62,7 @@ void ActivityLog::Reset() {
   sampler.Clear();
   errors = {};
   waits = {};
-  requests = {};
+  requests = idle_timeouts = killed_clients = {};
   forwarded_requests = counted_forwarded_requests = 0;
   main_thread = {};
   last_flush = {};

@@ -81,6 +81,9 @@ class ActivityLog {
   LastMinute requests;
   int64_t forwarded_requests = 0, counted_forwarded_requests = 0;
   MainThread main_thread;
+  LastMinute idle_timeouts, killed_clients;
+  LastMinute replicated_bytes;
+  int64_t replicated_offset = 0;                // up to which they are counted
   int64_t cpu_mark_us = 0;                      // ThreadUs() shortly before the running command
   int64_t disk_bytes = 0, free_disk_bytes = 0;  // of dir; 0 if the node does not save
   Flush last_flush;

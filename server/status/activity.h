@@ -156,6 +156,8 @@ struct NodeActivity {
     visit("hits_since_flush", self.hits_since_flush);
     visit("misses_since_flush", self.misses_since_flush);
     visit("error", self.errors);
+    visit("closing", self.closings);
+    visit("late_replica", self.late_replicas);
     visit("wait_time", self.wait_times);
     visit("repeated", self.repetitions);
     visit("certificate", self.certificates);
@@ -186,6 +188,8 @@ struct NodeActivity {
   int64_t requests = 0, recent_requests = 0;                       // including the rejected ones
   int64_t failures = 0, recent_failures = 0, failure_seconds = 0;  // the errors that are not routine
   std::vector<ErrorCount> errors;
+  std::vector<ErrorCount> closings;     // of connections; the code is the reason
+  std::vector<Quantity> late_replicas;  // the age in seconds of the oldest write that each has not acknowledged
   std::vector<WaitTime> wait_times;
   int64_t recent_cpu_usec = 0, busy_s = 0, starved_s = 0, starved_usec = 0;  // of the main thread
   int64_t disk_bytes = 0, free_disk_bytes = 0;

@@ -86,14 +86,6 @@ void ReadSaturation(const Fields& info, NodeReport& report) {
   report.connection_limit = amount("maxclients");
 }
 
-Quantity MostSilentReplica(const Fields& info) {
-  Quantity most;
-  for (const Fields& replica : info.Numbered("slave"))
-    if (replica.Text("state") == "online" && replica.Number("port") != 0 && replica.Number("lag") > most.amount)
-      most = {replica.AddressIn("ip", "port").Text(), replica.Number("lag")};
-  return most;
-}
-
 NodeReport ReportIn(const Fields& info) {
   NodeReport report;
   report.version = VersionIn(info);
@@ -121,7 +113,6 @@ NodeReport ReportIn(const Fields& info) {
   report.memory = info.Find("used_memory");
   report.memory_limit = info.Number("maxmemory");
   ReadSaturation(info, report);
-  report.most_silent_replica = MostSilentReplica(info);
   report.saved_memory = info.Number("compression_saved_bytes");
   report.tiering = TieringIn(info);
   report.fill = {static_cast<uint64_t>(std::max<int64_t>(info.Number("data_bytes"), 0)),

@@ -81,8 +81,7 @@ struct NodeReport {
   int64_t script_memory = 0, client_memory = 0;
   int64_t resident_memory = 0, available_memory = 0;  // the latter of its container or host
   int64_t connections = 0, connection_limit = 0;
-  Quantity most_silent_replica = {};  // the seconds since its last acknowledgement
-  int64_t saved_memory = 0;           // by value-compression
+  int64_t saved_memory = 0;  // by value-compression
   std::optional<TieringReport> tiering = {};
   DatasetFill fill = {};
   // The other node by slot.

@@ -49,7 +49,8 @@ std::vector<std::string> FuzzCorpus() {
           .keys = 60'000, .prefixes = {{name, 9000, 1 << 30, 1 << 30, 5}}, .largest = {{name, name, 0, 1 << 30}}}};
   activity.requests = activity.failures = activity.busy_s = activity.starved_s = activity.disk_bytes = 100;
   activity.errors = {{name, name, name, name, 100, 50, 20, 0}, {name, name, name, name, 100, 50, 20, 1}};
-  activity.waits = activity.certificates = {{name, 2000}};
+  activity.closings = activity.errors;
+  activity.waits = activity.late_replicas = activity.certificates = {{name, 2000}};
   activity.wait_times = {{name, 9, 9, 9'000'000, 9, 9'000'000}};
   activity.repetitions = {{"full_sync", name, 5}};
   tessera::LastHour::Step step;

@@ -69,6 +69,22 @@ TEST(Signals, ACacheIsTooSmallOnlyIfItsReadsMiss) {
   EXPECT_EQ(with_hits(1000), "Small cache");
 }
 
+TEST(Signals, MissesAreSuddenOnlyInPlaceOfHits) {
+  const auto with_hits = [](int64_t hits) {
+    NodeActivity activity;
+    LastHour::Step step = {};
+    step[LastHour::kCoveredMs] = 10'000;
+    step[LastHour::kHits] = 1000;
+    for (const int64_t unix_s : {1000, 1010, 1020}) activity.history.Add(unix_s, step);
+    step[LastHour::kHits] = hits;
+    step[LastHour::kMisses] = 2000;
+    activity.history.Add(1030, step);
+    return FindingsOf(activity);
+  };
+  EXPECT_EQ(with_hits(1000), "");
+  EXPECT_EQ(with_hits(100), "Sudden misses");
+}
+
 TEST(Signals, ACounterForgetsAfterAMinute) {
   LastMinute counter;
   counter.Add(1000, 1);

@@ -9,6 +9,7 @@
 #include "server/clients/clients.h"
 #include "server/cluster/databases.h"
 #include "server/config/config.h"
+#include "server/records/activity_log.h"
 
 namespace tessera {
 namespace {
@@ -92,6 +93,7 @@ void ClientKill(CommandContext& ctx) {
       victim->link->CloseAfterReply();
     } else {
       victim->close_asap = true;
+      ctx.services.activity.killed_clients.Add(ctx.now.mono_us / 1'000'000, 1);
       victim->link->CloseNow("killed by CLIENT KILL");
     }
   }

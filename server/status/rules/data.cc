@@ -148,6 +148,25 @@ Verdict FindMissesAfterFlush(const Suspect& node) {
       "If that was a mistake, the timeline has its time for tessera-cluster restore --until."};
 }
 
+// Misses have taken the place of hits. A new job that looks for absent keys only adds misses.
+Verdict FindSuddenMisses(const Suspect& node) {
+  constexpr int64_t kReadsMin = 500;
+  const LastHour& history = node.activity.history;
+  const int64_t window_s = history.Sum(LastHour::kMisses, 0) >= kReadsMin ? 0 : LastHour::kStepS;
+  const int64_t hits = history.Sum(LastHour::kHits, window_s), misses = history.Sum(LastHour::kMisses, window_s);
+  const int64_t earlier_hits = history.Sum(LastHour::kHits, kFiveMinutesS) - hits;
+  const bool have_hits_fallen =
+      2 * history.PerSecond(LastHour::kHits, window_s) < history.PerSecond(LastHour::kHits, kFiveMinutesS);
+  if (misses < std::max(kReadsMin, hits) || earlier_hits < kReadsMin || !have_hits_fallen) return std::nullopt;
+  const int64_t earlier_reads = earlier_hits + history.Sum(LastHour::kMisses, kFiveMinutesS) - misses;
+  if (3 * earlier_hits < 2 * earlier_reads) return std::nullopt;
+  return Evidence{
+      misses,
+      fmt::format("finds {} of the keys that clients read, down from {}", PercentText(hits, hits + misses),
+                  PercentText(earlier_hits, earlier_reads)),
+      "Keys have expired or were removed, or the clients use other names. See INFO stats and the timeline."};
+}
+
 }  // namespace
 
 ShardLoad ShardLoad::Of(const Survey& survey) {
@@ -162,6 +181,7 @@ ShardLoad ShardLoad::Of(const Survey& survey) {
 
 std::span<const Rule> DataRules() {
   static constexpr Rule kRules[] = {{"Flushed keys", FindMissesAfterFlush},
+                                    {"Sudden misses", FindSuddenMisses},
                                     {"Sudden evictions", FindEvictionBurst},
                                     {"Possible leak", FindLeak},
                                     {"Large key", FindLargeKey},

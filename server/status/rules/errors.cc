@@ -87,7 +87,7 @@ Verdict FindErrors(const Suspect& node) {
 
 // A client that handles MOVED or NOSCRIPT gets only a few of them.
 Verdict FindEndlessRetries(const Suspect& node) {
-  constexpr int64_t kSecondsMin = 8, kRecentMin = 25;
+  constexpr int64_t kSecondsMin = 8, kRecentMin = 10;
   Verdict worst;
   for (const ErrorCount& error : node.activity.errors) {
     int64_t with_code = 0;
@@ -136,7 +136,16 @@ Verdict FindUnreadReplies(const Suspect& node) {
       remedy};
 }
 
-Verdict FindOversizedClients(const Suspect& node) {
+Verdict FindClosedConnections(const Suspect& node) {
+  // Forgotten connections are closed once. Those that are closed again and again are still in use.
+  constexpr int64_t kClosedMin = 20, kSecondsMin = 4;
+  for (const ErrorCount& closing : node.activity.closings)
+    if (closing.seconds >= kSecondsMin && closing.count >= std::max(kClosedMin, 2 * node.member.report.connections))
+      return Evidence{closing.count,
+                      fmt::format("closed {} in the last minute, because of {}", Counted(closing.count, "connection"),
+                                  Printable(closing.code)),
+                      "The next request on such a connection fails. Let connections stay idle for as long as the "
+                      "clients' pools do."};
   const int64_t closed = node.activity.history.Sum(LastHour::kOversizedClients, kFiveMinutesS);
   if (closed == 0) return std::nullopt;
   return Evidence{
@@ -177,7 +186,7 @@ std::span<const Rule> ErrorRules() {
                                     {"Endless retries", FindEndlessRetries},
                                     {"Refused writes", FindRefusedWrites},
                                     {"Refused connections", FindRefusedConnections},
-                                    {"Closed connections", FindOversizedClients},
+                                    {"Closed connections", FindClosedConnections},
                                     {"Slow client", FindUnreadReplies},
                                     {"Failing disk", FindFailingTieringDisk},
                                     {"Damaged values", FindDamagedValues},

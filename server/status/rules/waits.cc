@@ -103,14 +103,16 @@ Verdict FindSlowCommand(const Suspect& node) {
   return worst;
 }
 
-Verdict FindSilentReplica(const Suspect& node) {
-  constexpr int64_t kSilenceSMin = 5;
-  const Quantity& replica = node.member.report.most_silent_replica;
-  if (replica.amount < kSilenceSMin) return std::nullopt;
-  return Evidence{replica.amount,
-                  fmt::format("has had no acknowledgement from its replica {} for {} s", Printable(replica.name),
-                              CountText(replica.amount)),
-                  "The replica may serve old data, and a failover could lose writes. Check its host and its link."};
+Verdict FindLateReplica(const Suspect& node) {
+  constexpr int64_t kLateSMin = 4;
+  Verdict worst;
+  for (const auto& [replica, age_s] : node.activity.late_replicas)
+    if (age_s >= kLateSMin)
+      KeepWorse(
+          worst,
+          {age_s, fmt::format("is at least {} s ahead of its replica {}", CountText(age_s - 1), Printable(replica)),
+           "The replica serves old data, and a failover could lose writes. Check its host and its link."});
+  return worst;
 }
 
 Verdict FindSlowDisk(const Suspect& node) {
@@ -129,7 +131,7 @@ std::span<const Rule> WaitRules() {
                                     {"Stalls", FindStalls},
                                     {"Slow command", FindSlowCommand},
                                     {"Slow disk", FindSlowDisk},
-                                    {"Silent replica", FindSilentReplica}};
+                                    {"Late replica", FindLateReplica}};
   return kRules;
 }
 

@@ -92,6 +92,21 @@ def test_errors_on_proxy_port_count_once_and_among_all_its_requests(options):
     equal([(row["command"], row["count"]) for row in errors], [("GET", 15), ("RENAME", 1)])
 
 
+@pytest.mark.extended
+def test_a_lost_script_and_a_pool_that_is_closed_again_and_again(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
+    cluster.target.call("CONFIG", "SET", "timeout", 1)
+    client, pool = connect(cluster.source), []
+
+    def are_both_named():
+        client.pipeline([*[("GET", "a")] * 200, *[("EVALSHA", "0" * 40, 1, "a")] * 10])
+        pool.extend(cluster.target.client() for _ in range(4))
+        found = findings(options, cluster.source)
+        return "NOSCRIPT for EVALSHA" in found.get("Endless retries", "") and "timeout" in found.get("Closed connections", "")
+
+    eventually(are_both_named, 90, "the status names both", interval_s=0.5)
+
+
 def test_a_forgotten_pause_and_an_endless_script_on_another_shard(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", busy_reply_threshold=100)
     cluster.third.call("CLIENT", "PAUSE", 600_000, "WRITE")
@@ -116,7 +131,7 @@ def test_a_silent_replica_and_its_synchronisations(options):
     replica.stop()
     with load_on(primary, [("INCR", "a"), ("WAIT", 1, 500)]):
         wait_for_finding(options, primary, "Waits", "WAIT")
-        wait_for_finding(options, primary, "Silent replica", replica.address)
+        wait_for_finding(options, primary, "Late replica", replica.address)
     replica.cont()
     primary.call("CONFIG", "SET", "client-output-buffer-limit", "replica 32kb 0 0")
     with load_on(primary, [("SETRANGE", "b", 0, "x" * 8_000_000)], 0.5):
