@@ -221,13 +221,22 @@ class Rules {
     return {};
   }
 
+  // The shard's missing copy can come only from a shard that is being dissolved. Its dead replica must be forgotten
+  // first, because an import waits for every replica that could be elected.
+  bool MustImportToBeComplete(const Shard& shard) const {
+    return !layout_.dissolved.empty() && layout_.spares.empty() && shard.copies() > 1 &&
+           std::ranges::all_of(shard.all(), IsSynced) && HasEnoughReplicas(shard);
+  }
+
   // Every slot has a live owner here, or the planner would not have come this far. A dead node is not forgotten while
-  // its shard lacks a copy.
+  // its shard lacks a copy, unless it keeps the shard from getting one.
   Finding ForgetDeadNodes() const {
     std::set<NodeId> incomplete;
     for (const auto* shards : {&layout_.shards, &layout_.dissolved})
       for (const Shard& shard : *shards)
         if (std::ranges::count_if(shard.staying, IsSynced) < shape_.copies()) incomplete.insert(shard.primary->shard);
+    for (const Shard& shard : layout_.shards)
+      if (MustImportToBeComplete(shard)) incomplete.erase(shard.primary->shard);
     std::vector<NodeId> dead;
     for (const Member& member : observation_.members)
       if (member.down && (member.replaced || !incomplete.contains(member.shard))) dead.push_back(member.id);
