@@ -72,7 +72,8 @@ BufferPolicy::Memory BufferBudget::Measure() {
           .gaps = container_.limit_bytes != 0 ? LastHeapWaste().value_or(HeapWaste()).gaps : 0,
           .buffers = usage.other + usage.snapshots + flushed,
           .replication = server_state_.bytes_to_propagate(),
-          .retained = keyspace_.retained_bytes()};
+          .retained = keyspace_.retained_bytes(),
+          .refused_writes = eviction_.refusals_for_container()};
 }
 
 // The old versions of values and the flushed keys are known only for all snapshots together.

@@ -147,6 +147,7 @@ size_t Eviction::Excess(size_t more) {
     guard_ = {};
     if (!is_full()) return result;
   }
+  ++refusals_for_container_;
   WarnOfCeiling(MonotonicUs());
   return Result::kFull;
 }

@@ -67,6 +67,7 @@ class Eviction {
     size_t data, snapshots, other;  // `other` is NotCounted
   };
   Usage DivideUsedMemory();
+  uint64_t refusals_for_container() const { return refusals_for_container_; }
   // What counts towards the limit.
   size_t Used() { return DivideUsedMemory().data; }
   // What the limit does not concern, as long as it takes memory.
@@ -111,6 +112,7 @@ class Eviction {
   size_t estimate_with_room_ = 0, data_with_room_ = 0;
   uint64_t ceiling_ = 0;
   ContainerGuard guard_;
+  uint64_t refusals_for_container_ = 0;
   uint64_t evicted_bytes_ = 0;  // since the start
   int64_t evicted_us_ = 0;      // when the last keys went
   int64_t next_ceiling_warning_us_ = 0;

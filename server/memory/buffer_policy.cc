@@ -126,6 +126,14 @@ bool BufferPolicy::IsStuck(const BufferHolder& holder, int64_t now_ms) const {
   return holder.kind == BufferHolder::Kind::kMonitor || now_ms - progress_.at(holder.name).at_ms >= patience_ms;
 }
 
+// A short peak ends when the allocator returns its pages.
+bool BufferPolicy::KeepsRefusingWrites(uint64_t refused_writes, int64_t now_ms) {
+  constexpr int64_t kGapMs = 2000, kPatienceMs = 5000;
+  if (std::exchange(refused_writes_, refused_writes) == refused_writes) return false;
+  if (now_ms - std::exchange(last_refusal_ms_, now_ms) > kGapMs) first_refusal_ms_ = now_ms;
+  return now_ms - first_refusal_ms_ >= kPatienceMs;
+}
+
 BufferPolicy::Decision BufferPolicy::Decide(const Memory& memory, BufferHolders all, int64_t now_ms) {
   using enum BufferHolder::Kind;
   using Level = BufferBrake::Level;
@@ -142,6 +150,8 @@ BufferPolicy::Decision BufferPolicy::Decide(const Memory& memory, BufferHolders 
       std::min(holders.LevelOf(std::not_fn(OfKind(kSender))).bytes, Above(holders.total(), requests));
   holders.Drop(OfKind(kSender), Above(requests, Above(room, others) + memory.container_limit / 16));
   holders.DropIfCause(OfKind(kNewReplica), with_reserve);
+  // The container can be full before the reserve is used up. Without writes, the replica would never reach that limit.
+  if (KeepsRefusingWrites(memory.refused_writes, now_ms)) holders.DropIfCause(OfKind(kNewReplica), room / 2);
 
   // A kind of buffer may use the room that the others leave, and always a third of it.
   const auto allowance_of = [&](Level level) { return std::max(Above(room + level.bytes, holders.total()), room / 3); };

@@ -50,6 +50,7 @@ class BufferPolicy {
     uint64_t buffers = 0;                    // all other memory that requests can cause
     uint64_t replication = 0, retained = 0;  // parts of `buffers`; see Keyspace::retained_bytes
     uint64_t free_disk = kNoLimit;           // in tiering-dir, for the values that only snapshots hold
+    uint64_t refused_writes = 0;             // so far, because the container was full
   };
   struct Decision {
     BufferHolders dropped = {};
@@ -68,12 +69,15 @@ class BufferPolicy {
     int64_t at_ms;
   };
 
+  bool KeepsRefusingWrites(uint64_t refused_writes, int64_t now_ms);
   void FollowProgress(const BufferHolders& holders, int64_t now_ms);
   bool IsStuck(const BufferHolder& holder, int64_t now_ms) const;
 
   std::map<std::string, LastProgress> progress_;  // by the holder's name
   BufferBrake snapshots_{kWriteWaitMs}, disk_{kWriteWaitMs}, replication_{kWriteWaitMs}, retained_{kWriteWaitMs};
   BufferBrake clients_{kReadWaitMs};
+  uint64_t refused_writes_ = 0;
+  int64_t first_refusal_ms_ = 0, last_refusal_ms_ = 0;
 };
 
 }  // namespace tessera

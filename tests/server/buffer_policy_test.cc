@@ -108,5 +108,17 @@ TEST_F(BufferPolicyTest, ANewReplicaMayUseTheReserveAndDelaysNoWrite) {
   EXPECT_EQ(After(0), "replica");
 }
 
+TEST_F(BufferPolicyTest, ANewReplicaCannotKeepTheContainerFull) {
+  memory_.container_limit = 600 * kMb;
+  Add(Kind::kNewReplica, "replica", 140);
+  holders_[0].may_be_stuck = false;
+  for (const int64_t ms : {10'000, 10'000, 2000, 2000}) {
+    ++memory_.refused_writes;
+    EXPECT_EQ(After(ms), "");
+  }
+  ++memory_.refused_writes;
+  EXPECT_EQ(After(1000), "replica");
+}
+
 }  // namespace
 }  // namespace tessera
