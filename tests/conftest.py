@@ -104,7 +104,9 @@ def options(request: pytest.FixtureRequest, reference: str) -> types.SimpleNames
     if given.long:
         for name, value in request.node.get_closest_marker("long_form").kwargs.items():
             assert name in settings, f"the long form has the unknown setting {name}"
-            settings[name] = max(1, int(value * given.scale)) if name in _AMOUNTS and value else value
+            if name in _AMOUNTS and value:
+                value = max(int(value * given.scale), min(value, settings[name] or 1))  # never less than the short form
+            settings[name] = value
     return types.SimpleNamespace(server=resolve(given.server), reference=reference, **settings | _changed_settings(request.config))
 
 
