@@ -175,7 +175,7 @@ void Connection::OnReadable() {
     if (input.error == EAGAIN || input.error == EINTR) return;
     if (session_.offload != nullptr) frontend_.services().offloads.OnEndOfInput(session_, /*reads_replies=*/false);
     if (HasDelayedRequests()) return OnEndOfInput();
-    return CloseNow(std::strerror(input.error));
+    return CloseAfterError(input.error);
   }
   session_.network_in += static_cast<uint64_t>(input.received);
   stats.net_input_bytes += static_cast<uint64_t>(input.received);
@@ -400,6 +400,15 @@ void Connection::CloseAfterReply() {
   // Start the timeout for reading the last replies. A replica's reads did not count as activity until now.
   session_.last_interaction_us = frontend_.loop().now().mono_us;
   frontend_.ScheduleFlush(*this);
+}
+
+// Health checks, and some libraries after a single task, close with a reset. That is no broken connection.
+[[gnu::noinline]] void Connection::CloseAfterError(int error) {
+  constexpr int64_t kAgeUsMin = 1'000'000, kInUseUs = 100'000;
+  const int64_t now_us = MonotonicUs();
+  if (now_us - session_.created_us >= kAgeUsMin && now_us - session_.last_interaction_us < kInUseUs)
+    frontend_.services().activity.broken_connections.Add(now_us / 1'000'000, 1);
+  CloseNow(std::strerror(error));
 }
 
 [[gnu::noinline]] void Connection::CloseNow(std::string_view reason) {

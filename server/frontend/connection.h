@@ -104,6 +104,7 @@ class Connection final : public SessionLink,
   void OnReadable();
   void PostRead();
   void OnEndOfInput();
+  void CloseAfterError(int error);
   // Whether its requests wait for something that would not delay them on one Redis server. They must then run even if
   // the client has closed the connection.
   bool HasDelayedRequests() const;

@@ -110,7 +110,7 @@ bool Connection::Sent(Sending& sending) {
   if (sending.sent < 0) {
     if (sending.error == EINTR || sending.error == EAGAIN) return sending.error == EINTR;
     if (!HasDelayedRequests()) {
-      CloseNow(std::strerror(sending.error));
+      CloseAfterError(sending.error);
       return false;
     }
     sending.sent = static_cast<ssize_t>(sending.total);  // the replies are dropped

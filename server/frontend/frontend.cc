@@ -170,6 +170,7 @@ size_t Frontend::CountHeldReplies() const {
 void Frontend::Cron() {
   group_ports_->Cron();
   handshake_queue_.Cron();
+  if (listeners_.IsAnyStarved()) services_.activity.failed_accepts.Add(loop_.now().mono_us / 1'000'000, 1);
   for (Connection* overdue : reserve_.Cron())
     if (!LeaveReserveIfPossible(*overdue)) RefuseInReserve(*overdue);
   if (proxy_ != nullptr || services_.config.proxy_port != 0) EnsureProxy().Cron();

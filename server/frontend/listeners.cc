@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <fstream>
 #include <utility>
 
@@ -85,6 +86,11 @@ Error Listeners::OpenUnixSocket() {
   at(Listener::kUnix).settings = std::move(settings);
   at(Listener::kUnix).acceptors.push_back(std::move(acceptor));
   return {};
+}
+
+bool Listeners::IsAnyStarved() const {
+  return std::ranges::any_of(
+      listeners_, [](const Acceptors& one) { return std::ranges::any_of(one.acceptors, &TcpAcceptor::is_starved); });
 }
 
 std::vector<std::string> Listeners::addresses() const {

@@ -37,6 +37,7 @@ class Listeners {
   void LogReadiness() const;
   void Close();
   std::vector<std::string> addresses() const;  // for the log
+  bool IsAnyStarved() const;
 
  private:
   struct Acceptors {

@@ -189,6 +189,8 @@ void AddSaturation(const Services& services, int64_t now_s, status::NodeActivity
   report.busy_s = log.main_thread.busy_s.Sum(now_s);
   report.starved_s = log.main_thread.starved_s.Sum(now_s);
   report.starved_usec = log.main_thread.starved_us.Sum(now_s);
+  report.unaccepting_s = log.failed_accepts.CountSeconds(now_s);
+  report.unread_trimmed_entries = log.unread_trimmed_entries.Sum(now_s);
   report.disk_bytes = log.disk_bytes;
   report.free_disk_bytes = log.free_disk_bytes;
   if (!Tls::Wanted(services.config)) return;
@@ -258,6 +260,7 @@ status::NodeActivity ReportActivity(const Services& services, Now now, const Vie
   AddErrors(services, now_s, viewer, report);
   AddClosings("the option timeout", log.idle_timeouts, now_s, report);
   AddClosings("CLIENT KILL", log.killed_clients, now_s, report);
+  AddClosings("resets or network errors", log.broken_connections, now_s, report);
   AddLateReplicas(services, now, report);
   AddWaitTimes(log.waits, now_s, report);
   AddSaturation(services, now_s, report);

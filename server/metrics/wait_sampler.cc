@@ -50,6 +50,18 @@ std::optional<ClientWaits::Cause> CauseOfLateReply(const ReplyBarrier& barrier, 
   return std::nullopt;
 }
 
+// Asking the kernel takes a system call, so it is done only for some of the clients that get large replies.
+bool HasRepliesInFlight(const Session& session, int64_t now_s, int& calls_left) {
+  constexpr uint64_t kLargeReplyBytes = 16 << 10, kInFlightBytesMin = 64 << 10;
+  constexpr int64_t kIdleSMax = 10;
+  if (session.kind != SessionKind::kNormal || session.link == nullptr || session.subscribed.any() || session.monitoring)
+    return false;
+  if (session.network_out <= session.commands * kLargeReplyBytes ||
+      now_s - session.last_interaction_us / 1'000'000 > kIdleSMax)
+    return false;
+  return calls_left-- > 0 && session.link->BytesInFlight() >= kInFlightBytesMin;
+}
+
 // An operator expects SAVE or a migration to take its time.
 bool IsExpectedWait(const Services& services, const Session& session, ClientWaits::Cause cause) {
   if (cause == ClientWaits::kData || session.id == services.activity.restore_client_id) return true;
@@ -91,7 +103,10 @@ void WaitSampler::Cron(const Services& services, int64_t now_us) {
   const int64_t interval_us = std::exchange(runs_since_sample_, 0) * kRunUs;
   const Stats& stats = services.stats;
   const bool has_run_commands = std::exchange(commands_, stats.commands_processed) != stats.commands_processed;
-  const bool may_wait = !waiters_.empty() || services.clients.held().size() != 0 || stats.proxy_waiting_clients != 0 ||
+  const bool has_sent_much =
+      stats.net_output_bytes - std::exchange(output_bytes_, stats.net_output_bytes) >= (128 << 10);
+  const bool may_wait = has_sent_much || !waiters_.empty() || services.clients.held().size() != 0 ||
+                        stats.proxy_waiting_clients != 0 ||
                         (has_run_commands && (services.blocking.size() != 0 || services.barrier.active()));
   if (may_wait) Sample(services, now_us / 1'000'000, interval_us);
 }
@@ -100,8 +115,10 @@ void WaitSampler::Sample(const Services& services, int64_t now_s, int64_t interv
   auto& by_cause = services.activity.waits.by_cause;
   for (ClientWaits::Times& times : by_cause) times.longest_us = 0;
   const std::vector<Waiter> earlier = std::exchange(waiters_, {});
+  int calls_left = 32;
   for (const auto& [id, session] : services.clients.all()) {
-    const std::optional<ClientWaits::Cause> cause = CauseOfWait(services, *session);
+    std::optional<ClientWaits::Cause> cause = CauseOfWait(services, *session);
+    if (!cause && HasRepliesInFlight(*session, now_s, calls_left)) cause = ClientWaits::kNetwork;
     if (!cause || IsExpectedWait(services, *session, *cause)) continue;
     const uint64_t progress = session->muted() ? session->commands : session->network_out;
     const auto before = std::ranges::lower_bound(earlier, id, {}, &Waiter::id);

@@ -31,7 +31,7 @@ class WaitSampler {
 
   std::vector<Waiter> waiters_;  // of the last sample, by ID
   int64_t runs_since_sample_ = 0;
-  uint64_t commands_ = 0;  // of the node, at the last sample
+  uint64_t commands_ = 0, output_bytes_ = 0;  // of the node, at the last sample
 };
 
 }  // namespace tessera

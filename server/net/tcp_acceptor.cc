@@ -80,6 +80,8 @@ struct TcpAcceptor::Impl {
       } else if (errno != EAGAIN && errno != EINTR && !IsOfThatConnection(errno)) {
         // Out of descriptors or memory: the waiting client would wake us at once, again and again.
         return RetryLater(errno);
+      } else {
+        starved = false;
       }
       if (*alive) Wait();
     });
@@ -228,6 +230,8 @@ std::unique_ptr<TcpAcceptor> TcpAcceptor::ListenUnix(Reactor& reactor, const std
   impl->Wait();
   return std::unique_ptr<TcpAcceptor>(new TcpAcceptor(std::move(impl)));
 }
+
+bool TcpAcceptor::is_starved() const { return impl_->starved; }
 
 std::string TcpAcceptor::address() const {
   if (!impl_->unix_path.empty()) return impl_->unix_path;

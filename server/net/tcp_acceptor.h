@@ -34,6 +34,7 @@ class TcpAcceptor {
                                                  std::string* error);
   ~TcpAcceptor();
   std::string address() const;  // "ip:port", "[ip]:port" or the path, for the log
+  bool is_starved() const;      // a client waits, but there is no descriptor or memory for it
 
  private:
   struct Impl;

@@ -62,7 +62,7 @@ void ActivityLog::Reset() {
   sampler.Clear();
   errors = {};
   waits = {};
-  requests = idle_timeouts = killed_clients = {};
+  requests = idle_timeouts = killed_clients = broken_connections = failed_accepts = unread_trimmed_entries = {};
   forwarded_requests = counted_forwarded_requests = 0;
   main_thread = {};
   last_flush = {};

@@ -81,7 +81,8 @@ class ActivityLog {
   LastMinute requests;
   int64_t forwarded_requests = 0, counted_forwarded_requests = 0;
   MainThread main_thread;
-  LastMinute idle_timeouts, killed_clients;
+  LastMinute idle_timeouts, killed_clients, broken_connections, failed_accepts;
+  LastMinute unread_trimmed_entries;
   LastMinute replicated_bytes;
   int64_t replicated_offset = 0;                // up to which they are counted
   int64_t cpu_mark_us = 0;                      // ThreadUs() shortly before the running command

@@ -22,6 +22,7 @@ struct ClientWaits {
     kTransaction,
     kLongCommand,
     kShards,
+    kNetwork,
     kOwnCommand,
     kData,  // the client has asked to wait, so this is no latency
     kCauseCount
@@ -37,6 +38,7 @@ struct ClientWaits {
                                                            "a transaction across shards",
                                                            "a long command on their keys",
                                                            "other shards",
+                                                           "the network to their clients",
                                                            "a command in the background",
                                                            "data, as with BLPOP"};
 

@@ -150,6 +150,8 @@ struct NodeActivity {
     visit("busy_s", self.busy_s);
     visit("starved_s", self.starved_s);
     visit("starved_usec", self.starved_usec);
+    visit("unaccepting_s", self.unaccepting_s);
+    visit("unread_trimmed_entries", self.unread_trimmed_entries);
     visit("disk_bytes", self.disk_bytes);
     visit("free_disk_bytes", self.free_disk_bytes);
     visit("flushed_keys", self.flushed_keys);
@@ -192,6 +194,8 @@ struct NodeActivity {
   std::vector<Quantity> late_replicas;  // the age in seconds of the oldest write that each has not acknowledged
   std::vector<WaitTime> wait_times;
   int64_t recent_cpu_usec = 0, busy_s = 0, starved_s = 0, starved_usec = 0;  // of the main thread
+  int64_t unaccepting_s = 0;           // in which it lacked a file descriptor for a new client
+  int64_t unread_trimmed_entries = 0;  // that a consumer group has missed
   int64_t disk_bytes = 0, free_disk_bytes = 0;
   std::vector<Quantity> certificates;  // each option, and the Unix time of its expiry
   std::vector<Repeated> repetitions;

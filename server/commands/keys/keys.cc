@@ -199,7 +199,8 @@ void RecordFlush(const CommandContext& ctx, const char* event, uint64_t keys) {
   if (ctx.session.kind != SessionKind::kNormal) return;
   ActivityLog& activity = ctx.services.activity;
   activity.AddEvent(event);
-  if (keys == 0 || ctx.session.id == activity.restore_client_id) return;
+  constexpr uint64_t kKeysMin = 1000;  // a small flush must not hide a large one
+  if (keys < kKeysMin || ctx.session.id == activity.restore_client_id) return;
   const Stats& stats = ctx.services.stats;
   activity.last_flush = {ctx.now.mono_us, keys, stats.keyspace_hits, stats.keyspace_misses};
 }

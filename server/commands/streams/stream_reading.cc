@@ -10,6 +10,7 @@
 #include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
 #include "server/execution/blocked_keys.h"
+#include "server/records/activity_log.h"
 
 namespace tessera {
 namespace {
@@ -408,6 +409,19 @@ void ReplyWithNew(CommandContext& ctx, ReadOptions& options, std::string_view ke
   if (told > claimed.size()) PropagateGroupPosition(ctx, key, group);
 }
 
+// For the status. A group that has never read has missed nothing, and XDEL is a deliberate removal. A worker
+// must not touch the log.
+void CountUnreadTrimmedEntries(const CommandContext& ctx, const ReadOptions& options) {
+  if (ctx.trial != nullptr || ctx.session.kind != SessionKind::kNormal) return;
+  for (const auto& [after, is_new, stream] : options.from) {
+    const StreamGroup* group = is_new && stream != nullptr && stream->size() != 0 ? stream->FindGroup(options.group) : nullptr;
+    if (group == nullptr || group->entries_read <= 0 || group->last_id() >= stream->first_id() || stream->max_deleted_id() > group->last_id()) continue;
+    const auto removed = static_cast<int64_t>(stream->entries_added() - stream->size());
+    if (removed > group->entries_read)
+      ctx.services.activity.unread_trimmed_entries.Add(ctx.now.mono_us / 1'000'000, std::min<int64_t>(removed - group->entries_read, INT32_MAX));
+  }
+}
+
 void XReadGroup(CommandContext& ctx) {
   ReadOptions options = {.as_group = true, .group = {}, .consumer = {}, .keys = {}, .from = {}};
   if (!ReadOptionsOf(ctx, options)) return;
@@ -416,6 +430,7 @@ void XReadGroup(CommandContext& ctx) {
     if (!ReadFrom(ctx, options, i, options.from[i])) return;
   }
   if (OffloadedRead(ctx, options)) return;
+  CountUnreadTrimmedEntries(ctx, options);
   ctx.PropagateNothing();  // but for what is told below
   StreamsReply reply(ctx);
   int64_t retry_ms = 0;

@@ -137,10 +137,10 @@ Verdict FindEvictionBurst(const Suspect& node) {
 }
 
 Verdict FindMissesAfterFlush(const Suspect& node) {
-  constexpr int64_t kKeysMin = 1000, kMissesMin = 100;
+  constexpr int64_t kMissesMin = 100;
   const NodeActivity& activity = node.activity;
   const int64_t misses = activity.misses_since_flush;
-  if (activity.flushed_keys < kKeysMin || misses < std::max(kMissesMin, activity.hits_since_flush)) return std::nullopt;
+  if (activity.flushed_keys == 0 || misses < std::max(kMissesMin, activity.hits_since_flush)) return std::nullopt;
   return Evidence{
       misses,
       fmt::format("lost {} to FLUSHALL or FLUSHDB, and {} of the reads since then have missed",

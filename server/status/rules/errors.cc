@@ -141,11 +141,11 @@ Verdict FindClosedConnections(const Suspect& node) {
   constexpr int64_t kClosedMin = 20, kSecondsMin = 4;
   for (const ErrorCount& closing : node.activity.closings)
     if (closing.seconds >= kSecondsMin && closing.count >= std::max(kClosedMin, 2 * node.member.report.connections))
-      return Evidence{closing.count,
-                      fmt::format("closed {} in the last minute, because of {}", Counted(closing.count, "connection"),
-                                  Printable(closing.code)),
-                      "The next request on such a connection fails. Let connections stay idle for as long as the "
-                      "clients' pools do."};
+      return Evidence{
+          closing.count,
+          fmt::format("closed {} in the last minute, because of {}", Counted(closing.count, "connection"),
+                      Printable(closing.code)),
+          "A request on such a connection fails. Check the timeouts of the server, the clients and any firewall."};
   const int64_t closed = node.activity.history.Sum(LastHour::kOversizedClients, kFiveMinutesS);
   if (closed == 0) return std::nullopt;
   return Evidence{

@@ -34,6 +34,9 @@ Verdict FindStarvedHost(const Suspect& node) {
 }
 
 Verdict FindManyConnections(const Suspect& node) {
+  if (const int64_t seconds = node.activity.unaccepting_s)
+    return Evidence{seconds, fmt::format("had no file descriptor for new clients in {} s of the last minute", seconds),
+                    "Raise its limit on open files (ulimit -n), or that of the host. The log has the error."};
   const NodeReport& report = node.member.report;
   if (!IsNearLimit(report.connections, report.connection_limit)) return std::nullopt;
   return Evidence{
@@ -75,6 +78,15 @@ Verdict FindSmallCache(const Suspect& node) {
                   fmt::format("evicted {} in the last minute and holds only {}, and {} of its reads miss",
                               Counted(evicted, "key"), CountText(keys), PercentText(misses, hits + misses)),
                   "Raise maxmemory, or add shards. tessera-cluster memory shows what fills the memory."};
+}
+
+Verdict FindOverflowingStream(const Suspect& node) {
+  const int64_t entries = node.activity.unread_trimmed_entries;
+  if (entries == 0) return std::nullopt;
+  return Evidence{entries,
+                  fmt::format("has trimmed {} before a consumer group read them",
+                              Counted(entries, "stream entry", "stream entries")),
+                  "XINFO GROUPS shows each group's lag. Add consumers, or let the stream grow longer."};
 }
 
 Verdict FindFullContainer(const Suspect& node) {
@@ -145,12 +157,13 @@ Verdict FindSmallReplica(const Suspect& node) {
 }  // namespace
 
 std::span<const Rule> SaturationRules() {
-  static constexpr Rule kRules[] = {{"Busy main thread", FindBusyMainThread},  {"Starved host", FindStarvedHost},
-                                    {"Many connections", FindManyConnections}, {"Full memory", FindMemoryFullOfKeys},
-                                    {"Small cache", FindSmallCache},           {"Full host", FindFullContainer},
-                                    {"Memory overhead", FindMemoryOverhead},   {"Small replica", FindSmallReplica},
-                                    {"Full disk", FindFullTieringDisk},        {"Low disk space", FindLowDiskSpace},
-                                    {"Certificate", FindExpiringCertificate}};
+  static constexpr Rule kRules[] = {
+      {"Busy main thread", FindBusyMainThread},  {"Starved host", FindStarvedHost},
+      {"Many connections", FindManyConnections}, {"Full memory", FindMemoryFullOfKeys},
+      {"Small cache", FindSmallCache},           {"Full stream", FindOverflowingStream},
+      {"Full host", FindFullContainer},          {"Memory overhead", FindMemoryOverhead},
+      {"Small replica", FindSmallReplica},       {"Full disk", FindFullTieringDisk},
+      {"Low disk space", FindLowDiskSpace},      {"Certificate", FindExpiringCertificate}};
   return kRules;
 }
 

@@ -20,6 +20,7 @@ std::string_view RemedyForWait(std::string_view cause) {
       {kMemory, "A snapshot, a replica or a client is too slow for the writes. INFO memory lists the buffers."},
       {kMigration, "Check the other node of the migration, and its link."},
       {kTransaction, "Find the transaction in the slow log. With a hash tag, its keys need no locks."},
+      {kNetwork, "Large replies fill the link, or the clients read slowly. Look for a large hot key."},
       {kShards, "Check the other primaries, and the network between the nodes."}};
   for (const auto& [known, remedy] : kRemedies)
     if (ClientWaits::kNames[known] == cause) return remedy;
@@ -33,8 +34,9 @@ Verdict FindWaits(const Suspect& node) {
   for (const WaitTime& wait : node.activity.wait_times) {
     const auto is = [&wait](auto... causes) { return ((wait.cause == ClientWaits::kNames[causes]) || ...); };
     using enum ClientWaits::Cause;
+    if (is(kNetwork) && !node.activity.unread.empty()) continue;  // another rule names that client
     // Short waits are part of a planned change, and proxy-port passes them on.
-    const bool may_be_planned = is(kFailover, kMigration, kShards, kOwnCommand);
+    const bool may_be_planned = is(kFailover, kMigration, kShards, kNetwork, kOwnCommand);
     const bool is_stuck =
         wait.stuck_usec >= (may_be_planned ? kPlannedUsMin : kStuckUsMin) || wait.longest_usec >= kProblemUs;
     const int64_t mean_us = wait.recent_usec / std::max<int64_t>(node.activity.recent_requests, 1);
@@ -44,7 +46,7 @@ Verdict FindWaits(const Suspect& node) {
     text += is_stuck ? fmt::format("for {} of the last minute", DurationText(wait.stuck_usec))
                      : DurationText(mean_us) + " on average";
     if (wait.longest_usec != 0) text += ", and one has now waited " + DurationText(wait.longest_usec);
-    const bool is_by_choice = is(kWaitCommand, kOwnCommand);
+    const bool is_by_choice = is(kWaitCommand, kNetwork, kOwnCommand);
     // The shard that causes a wait knows more than the node that forwards the request.
     KeepWorse(worst, {is(kShards) ? 0 : wait.usec, text, RemedyForWait(wait.cause),
                       !is_by_choice && wait.longest_usec >= kProblemUs});

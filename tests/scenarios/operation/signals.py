@@ -2,6 +2,7 @@
 
 import os
 import re
+import resource
 import socket
 import subprocess
 import time
@@ -190,6 +191,24 @@ def test_connections_scripts_and_a_certificate_near_their_limits(options):
     contains(found["Many connections"], "of its 50 connections")
     contains(found["Memory overhead"], "in scripts")
     contains(found["Certificate"], "expires within 24 hours")
+
+
+def test_a_stream_and_the_open_files_at_their_limits(options):
+    server = new_server(options)
+    add, read = ("XADD", "log", "MAXLEN", 3, "*", "a", 1), ("XREADGROUP", "GROUP", "workers", "one", "STREAMS", "log", ">")
+    send(server, [*[add] * 9, ("XGROUP", "CREATE", "log", "workers", 0), read, *[add] * 3, read])
+    assert "Full stream" not in findings(options, server)
+    send(server, [*[add] * 10, read])
+    contains(findings(options, server)["Full stream"], "trimmed 7 stream entries")
+
+    with server.client() as client:
+        client.ok("PING")
+        usual = resource.prlimit(server.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(server.pid, resource.RLIMIT_NOFILE, (3, usual[1]))
+        with socket.create_connection((server.host, server.port)):
+            eventually(lambda: b"unaccepting_s:0" not in client.ok("LATENCY", "REPORT"), 60, "the node cannot accept")
+        resource.prlimit(server.pid, resource.RLIMIT_NOFILE, usual)
+    contains(findings(options, server)["Many connections"], "no file descriptor")
 
 
 @pytest.mark.extended
