@@ -73,7 +73,8 @@ BufferPolicy::Memory BufferBudget::Measure() {
           .buffers = usage.other + usage.snapshots + flushed,
           .replication = server_state_.bytes_to_propagate(),
           .retained = keyspace_.retained_bytes(),
-          .refused_writes = eviction_.refusals_for_container()};
+          .refused_writes = eviction_.refusals_for_container(),
+          .ceiling = eviction_.ceiling()};
 }
 
 // The old versions of values and the flushed keys are known only for all snapshots together.

@@ -67,6 +67,7 @@ class Eviction {
     size_t data, snapshots, other;  // `other` is NotCounted
   };
   Usage DivideUsedMemory();
+  uint64_t ceiling() const { return ceiling_; }
   uint64_t refusals_for_container() const { return refusals_for_container_; }
   // What counts towards the limit.
   size_t Used() { return DivideUsedMemory().data; }

@@ -149,7 +149,9 @@ BufferPolicy::Decision BufferPolicy::Decide(const Memory& memory, BufferHolders 
   const uint64_t others =
       std::min(holders.LevelOf(std::not_fn(OfKind(kSender))).bytes, Above(holders.total(), requests));
   holders.Drop(OfKind(kSender), Above(requests, Above(room, others) + memory.container_limit / 16));
-  holders.DropIfCause(OfKind(kNewReplica), with_reserve);
+  // The process may have more overhead than the margin of the reserve allows for.
+  const uint64_t measured_room = memory.ceiling != 0 ? Above(memory.ceiling, memory.data + memory.gaps) : kNoLimit;
+  holders.DropIfCause(OfKind(kNewReplica), std::min(with_reserve, std::max(room, measured_room)));
   // The container can be full before the reserve is used up. Without writes, the replica would never reach that limit.
   if (KeepsRefusingWrites(memory.refused_writes, now_ms)) holders.DropIfCause(OfKind(kNewReplica), room / 2);
 

@@ -51,6 +51,7 @@ class BufferPolicy {
     uint64_t replication = 0, retained = 0;  // parts of `buffers`; see Keyspace::retained_bytes
     uint64_t free_disk = kNoLimit;           // in tiering-dir, for the values that only snapshots hold
     uint64_t refused_writes = 0;             // so far, because the container was full
+    uint64_t ceiling = 0;  // the used memory that the container has room for, as measured; 0 if unknown
   };
   struct Decision {
     BufferHolders dropped = {};

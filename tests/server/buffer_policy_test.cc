@@ -120,5 +120,14 @@ TEST_F(BufferPolicyTest, ANewReplicaCannotKeepTheContainerFull) {
   EXPECT_EQ(After(1000), "replica");
 }
 
+TEST_F(BufferPolicyTest, TheReserveOfANewReplicaEndsAtTheMeasuredCeiling) {
+  memory_.container_limit = 600 * kMb;
+  memory_.ceiling = 530 * kMb;
+  Add(Kind::kNewReplica, "replica", 120);
+  EXPECT_EQ(After(0), "");
+  memory_.ceiling = 510 * kMb;
+  EXPECT_EQ(After(0), "replica");
+}
+
 }  // namespace
 }  // namespace tessera
