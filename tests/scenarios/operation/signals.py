@@ -129,6 +129,7 @@ def test_a_silent_replica_and_its_synchronisations(options):
     primary = new_server(options, repl_diskless_sync_delay=0, repl_backlog_size="16kb")
     replica = new_server(options, replicaof=[primary.host, primary.port])
     eventually(lambda: link_is_up(replica) and "online" in primary.info()["slave0"])
+    equal(primary.client().pipeline([("INCR", "a"), ("WAIT", 1, 0)]), [1, 1])
     replica.stop()
     with load_on(primary, [("INCR", "a"), ("WAIT", 1, 500)]):
         wait_for_finding(options, primary, "Waits", "WAIT")
