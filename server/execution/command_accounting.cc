@@ -30,7 +30,7 @@ void CountHotKeys(const CommandContext& context, int64_t duration_us, size_t rep
 bool IsHandledByEntryNode(std::string_view code) {
   using enum ErrorKind;
   return code == kCrossShardError ||
-         IsErrorOf(code, kMoved, kAsk, kTryAgain, kNoScript, kClusterDown, kLoading, kMasterDown, kUnblocked);
+         IsErrorOf(code, kMoved, kAsk, kTryAgain, kClusterDown, kLoading, kMasterDown, kUnblocked);
 }
 
 // In AUTH user password, or HELLO 3 AUTH user password. An unknown name may be a password in the wrong place.
