@@ -30,7 +30,8 @@ def write_after_a_snapshot(servers, eligible="yes"):
     # The primary notices a new replica at its next tick. Until that is saved, the replica's copy does not count.
     nodes_file = Path(primary.directory, "nodes.conf")
     eventually(lambda: nodes_file.read_text().count("=all") == 2, 60, "the primary has saved that both replicas follow it")
-    for server in servers:
+    # The primary saves last. A PING in between would otherwise make the snapshot of a replica the longer one.
+    for server in (member, outsider, primary):
         server.call("SAVE")
     with primary.client() as client:
         equal(client.pipeline([("INCR", KEY)] * 1000)[-1], 1000)

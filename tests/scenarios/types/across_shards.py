@@ -267,6 +267,7 @@ def test_dropindex_follows_a_document_to_a_shard_that_has_answered(options):
     cluster.target.call("CONFIG", "RESETSTAT")
     dropping.send("FT.DROPINDEX", "i", "DD")
     eventually(lambda: calls_of("ft._apply", cluster.target) > 0, 10, "the target has answered")
+    eventually(lambda: cluster.source.info("clients")["blocked_clients"] == "2", 10, "the deletion waits behind MIGRATE")
     cluster.source.call("CLIENT", "UNPAUSE")
     equal((migrating.read(), dropping.read()), (b"OK", b"OK"))
     equal([server.call("DBSIZE") for server in cluster.servers], [0] * 3)
