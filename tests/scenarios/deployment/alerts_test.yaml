@@ -35,6 +35,10 @@ tests:
     input_series:
       - {series: 'redis_client_stuck_ratio{job="tessera",instance="a",cause="the disk"}', values: 0.9x10}
       - {series: 'redis_client_stuck_ratio{job="tessera",instance="b",cause="the disk"}', values: 0.1x10}
+      - {series: 'redis_client_wait_seconds_total{job="tessera",instance="c",cause="the disk"}', values: 0+300x10}
+      - {series: 'redis_client_wait_seconds_total{job="tessera",instance="d",cause="the disk"}', values: 0+30x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="c"}', values: 0+6000x10}
+      - {series: 'redis_client_requests_total{job="tessera",instance="d"}', values: 0+6000x10}
     alert_rule_test:
       - {alertname: TesseraRequestsWait, eval_time: 0m}
       - alertname: TesseraRequestsWait
@@ -42,20 +46,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: tessera, instance: a, severity: warning, cause: the disk}
             exp_annotations: {summary: "Requests on a wait for the disk."}
-  - name: TesseraRequestsWait
-    interval: 1m
-    input_series:
-      - {series: 'redis_client_wait_seconds_total{job="tessera",instance="a",cause="the disk"}', values: 0+300x10}
-      - {series: 'redis_client_wait_seconds_total{job="tessera",instance="b",cause="the disk"}', values: 0+30x10}
-      - {series: 'redis_client_requests_total{job="tessera",instance="a"}', values: 0+6000x10}
-      - {series: 'redis_client_requests_total{job="tessera",instance="b"}', values: 0+6000x10}
-    alert_rule_test:
-      - {alertname: TesseraRequestsWait, eval_time: 0m}
-      - alertname: TesseraRequestsWait
-        eval_time: 8m
-        exp_alerts:
-          - exp_labels: {job: tessera, instance: a, severity: warning, cause: the disk}
-            exp_annotations: {summary: "Requests on a wait for the disk."}
+          - exp_labels: {job: tessera, instance: c, severity: warning, cause: the disk}
+            exp_annotations: {summary: "Requests on c wait for the disk."}
   - name: TesseraMainThreadBusy
     interval: 1m
     input_series:
