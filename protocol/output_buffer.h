@@ -49,6 +49,7 @@ class OutputBuffer {
   size_t allocated() const { return allocated_; }
   // Adds that memory to `total`, except the bytes that somebody else keeps. A move does not change either's total.
   void CountIn(ByteShare::Total total) { owned_.CountIn(std::move(total)); }
+  size_t owned() const { return owned_.bytes(); }
   ByteShare::Deferral DeferCounting(size_t& sum) { return {owned_, sum}; }
   // How that is made up, for CLIENT LIST: the oldest chunk and how many follow it. O(chunks).
   struct Chunks {

@@ -2,7 +2,9 @@
 // Values only.
 #pragma once
 
+#include <memory>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -10,9 +12,13 @@
 
 namespace tessera::cluster {
 
+// The receivers of a broadcast share one copy, because a published message may have hundreds of megabytes.
+using SharedBytes = std::shared_ptr<const std::string>;
+inline SharedBytes Share(std::string bytes) { return std::make_shared<const std::string>(std::move(bytes)); }
+
 struct Send {
   LinkId link;
-  std::string bytes;
+  SharedBytes bytes;
 };
 struct OpenLink {
   LinkId link;

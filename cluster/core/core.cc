@@ -243,7 +243,7 @@ void Core::BroadcastPublish(Millis now, bool sharded, std::string_view channel, 
   Impl::Turn turn(d, now, effects);
   Message m = d.MakeMessage(sharded ? MessageType::kPublishShard : MessageType::kPublish);
   m.body = PublishBody{std::string(channel), std::string(message)};
-  std::string bytes = Encode(m);
+  const SharedBytes bytes = Share(Encode(m));
   for (const auto& [id, node] : d.nodes.by_id()) {
     if (node.is(kMyself | kHandshake) || !node.outbound_connected) continue;
     if (sharded && node.shard_id != d.me().shard_id) continue;

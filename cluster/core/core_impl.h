@@ -218,7 +218,7 @@ struct Core::Impl : ClusterView {
   Message MakeMessage(MessageType type);
   void SendMessage(LinkId link, const Message& message);
   void SendEvenIfSilent(LinkId link, const Message& message);
-  void SendEncoded(LinkId link, MessageType type, std::string bytes);
+  void SendEncoded(LinkId link, MessageType type, SharedBytes bytes);
   void Broadcast(const Message& message);
   // The nodes in `about`, some random ones, and those that do not respond.
   std::vector<const NodeView*> ChooseGossip(const NodeView* peer, const std::vector<const NodeView*>& about);

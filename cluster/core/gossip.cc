@@ -53,20 +53,20 @@ void Core::Impl::SendMessage(LinkId link, const Message& message) {
 void Core::Impl::SendEvenIfSilent(LinkId link, const Message& message) {
   auto it = links.find(link);
   if (it == links.end() || !it->second.open) return;
-  SendEncoded(link, message.header.type, Encode(message));
+  SendEncoded(link, message.header.type, Share(Encode(message)));
 }
 
-void Core::Impl::SendEncoded(LinkId link, MessageType type, std::string bytes) {
-  sent.Count(type, bytes.size());
+void Core::Impl::SendEncoded(LinkId link, MessageType type, SharedBytes bytes) {
+  sent.Count(type, bytes->size());
   Emit(Send{link, std::move(bytes)});
 }
 
 void Core::Impl::Broadcast(const Message& message) {
   if (hand_over.IsSilent()) return;
-  std::string bytes;
+  SharedBytes bytes;
   for (const NodeView* node : nodes.all()) {
     if (node->is(kMyself | kHandshake) || !node->outbound_connected) continue;
-    if (bytes.empty()) bytes = Encode(message);
+    if (bytes == nullptr) bytes = Share(Encode(message));
     SendEncoded(node->outbound, message.header.type, bytes);
   }
 }

@@ -13,7 +13,7 @@ void Core::Impl::Receive(const MessageReceived& event) {
     Say(Severity::kVerbose, "Ignored a bus message from {}: {}", event.peer_ip, error->reason);
     return;
   }
-  const Message& message = std::get<Message>(decoded);
+  auto& message = std::get<Message>(decoded);
   const Header& h = message.header;
   received.Count(h.type, event.bytes.size());
   if (h.sender.empty()) return;
@@ -59,8 +59,8 @@ void Core::Impl::Receive(const MessageReceived& event) {
     }
     case MessageType::kPublish:
     case MessageType::kPublishShard: {
-      const auto& body = std::get<PublishBody>(message.body);
-      Emit(Publish{h.type == MessageType::kPublishShard, body.channel, body.message});
+      auto& body = std::get<PublishBody>(message.body);
+      Emit(Publish{h.type == MessageType::kPublishShard, std::move(body.channel), std::move(body.message)});
       return;
     }
     case MessageType::kFailoverAuthRequest:

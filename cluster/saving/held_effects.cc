@@ -142,7 +142,7 @@ void HeldEffects::SendStandIns(Millis now, Effects& out) {
   if (IsReplica(core_.me()) && !Votes(core_.me()))
     std::erase_if(held_, [](const Held& held) {
       const auto* send = std::get_if<Send>(&held.effect);
-      return send != nullptr && TypeOf(send->bytes) == MessageType::kFailoverAuthAck;
+      return send != nullptr && TypeOf(*send->bytes) == MessageType::kFailoverAuthAck;
     });
   for (auto held = held_.begin(); held != held_.end();) {
     const bool may_leave = !held->type && now >= held->not_before_ms && KeepsOrderWithMessages(held->effect);
@@ -152,7 +152,7 @@ void HeldEffects::SendStandIns(Millis now, Effects& out) {
 
 bool HeldEffects::SendStandIn(Millis now, Held& held, Effects& out) {
   if (auto* send = std::get_if<Send>(&held.effect)) {
-    Message message = std::get<Message>(Decode(send->bytes));
+    Message message = std::get<Message>(Decode(*send->bytes));
     if (!HasStandIn(message.header, held)) {
       if (!MayBeProvisional(message.header, held)) {
         held.type = message.header.type;
@@ -165,7 +165,7 @@ bool HeldEffects::SendStandIn(Millis now, Held& held, Effects& out) {
     }
     MakeStandIn(message, held.peer, saved_, unsaved_);
     message.header.copy.saving = IsAboutToAnnounce(now);
-    send->bytes = Encode(message);
+    send->bytes = Share(Encode(message));
     sent_stand_ins_ = true;
   }
   out.push_back(std::move(held.effect));
@@ -199,8 +199,8 @@ bool HeldEffects::MayBeProvisional(const Header& header, const Held& held) const
 bool HeldEffects::HoldsUpdateFor(const NodeId& peer) const {
   return std::ranges::any_of(held_, [&](const Held& held) {
     const auto* send = std::get_if<Send>(&held.effect);
-    if (send == nullptr || held.peer != peer || TypeOf(send->bytes) != MessageType::kUpdate) return false;
-    const Message update = std::get<Message>(Decode(send->bytes));
+    if (send == nullptr || held.peer != peer || TypeOf(*send->bytes) != MessageType::kUpdate) return false;
+    const Message update = std::get<Message>(Decode(*send->bytes));
     return std::get<UpdateBody>(update.body).node != saved_.id;
   });
 }

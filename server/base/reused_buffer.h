@@ -2,12 +2,20 @@
 // (Assigning nothing to a string does not give its memory back.)
 #pragma once
 
+#include <algorithm>
+#include <bit>
 #include <cstddef>
 #include <string>
 
 namespace tessera {
 
 inline constexpr size_t kBufferBytesKept = 64 << 10;
+
+// The allocator rounds up to four sizes for each doubling.
+inline size_t AllocatedSize(size_t bytes) {
+  const size_t step = std::max<size_t>(std::bit_floor(bytes) / 4, 1);
+  return (bytes + step - 1) & ~(step - 1);
+}
 
 // Takes away the first `used` bytes.
 inline void Consume(std::string& buffer, size_t used, size_t kept = kBufferBytesKept) {

@@ -281,11 +281,7 @@ bool ClusterShell::IsInternalSecret(std::string_view text) const {
 
 size_t ClusterShell::bus_links() const { return bus_->links(); }
 
-size_t ClusterShell::bus_buffer_bytes() const {
-  size_t bytes = 0;
-  for (const auto& link : bus_->figures()) bytes += link.pending + link.received;
-  return bytes;
-}
+size_t ClusterShell::bus_buffer_bytes() const { return bus_->buffer_bytes(); }
 
 size_t ClusterShell::send_buffer_bytes(cluster::LinkId link) const { return bus_->pending(link); }
 

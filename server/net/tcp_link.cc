@@ -326,6 +326,7 @@ void TcpLink::FinishSending() {
 }
 
 size_t TcpLink::pending() const { return impl_->out.size(); }
+size_t TcpLink::pending_copies() const { return std::min(pending(), impl_->out.owned()); }
 void TcpLink::CountKeptInput(size_t bytes) { impl_->overhead.Set(sizeof(Impl) + bytes); }
 bool TcpLink::open() const { return !impl_->dead; }
 

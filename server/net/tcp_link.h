@@ -45,6 +45,7 @@ class TcpLink : public std::enable_shared_from_this<TcpLink> {
   void Send(std::string_view bytes);
   void Send(protocol::OutputBuffer& bytes);  // takes them over without a copy
   size_t pending() const;  // bytes not yet handed to the kernel
+  size_t pending_copies() const;  // about as many, without those that somebody else keeps
   // Reports the size of the owner's buffer for incomplete messages, for EventLoop::link_bytes.
   void CountKeptInput(size_t bytes);
   // Signals the end of the output to the peer, after what is pending. The link goes on reading. Not for TLS.

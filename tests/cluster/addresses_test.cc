@@ -210,7 +210,7 @@ TEST(Address, AProofCannotBePassedOff) {
   };
   auto answer = [](const Effects& effects) -> Extensions {
     for (const Send& send : All<Send>(effects)) {
-      auto decoded = Decode(send.bytes);
+      auto decoded = Decode(*send.bytes);
       return std::get<GossipBody>(std::get<Message>(decoded).body).extensions;
     }
     return {};

@@ -188,7 +188,7 @@ class Bench {
   std::vector<Sent> SentOf(const Effects& effects, MessageType type) {
     std::vector<Sent> found;
     for (const Send& send : All<Send>(effects)) {
-      auto decoded = Decode(send.bytes);
+      auto decoded = Decode(*send.bytes);
       const Message* m = std::get_if<Message>(&decoded);
       if (!m) {
         ADD_FAILURE() << "sent something undecodable: " << std::get<DecodeError>(decoded).reason;
@@ -252,7 +252,7 @@ class Bench {
     auto to = outbound.find(send.link);
     if (to == outbound.end() || dead.contains(NameOf(to->second)) || !core->Find(to->second.view())) return;
     if (paused.contains(NameOf(to->second))) return;
-    auto decoded = Decode(send.bytes);
+    auto decoded = Decode(*send.bytes);
     const Message* m = std::get_if<Message>(&decoded);
     if (!m || (m->header.type != MessageType::kPing && m->header.type != MessageType::kMeet)) return;
     std::string bytes = Encode(From(NameOf(to->second), MessageType::kPong));

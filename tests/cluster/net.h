@@ -56,8 +56,8 @@ struct Net {
               hosts[link.from].calls_from.empty() ? hosts[link.from].ip : hosts[link.from].calls_from;
           const std::string& called = hosts[link.to].calls_from.empty() ? link.dialled : hosts[link.to].ip;
           const MessageReceived received = forth
-                                               ? MessageReceived{link.at_to, send->bytes, caller, called}
-                                               : MessageReceived{link.at_from, send->bytes, link.dialled, hosts[to].ip};
+                                               ? MessageReceived{link.at_to, *send->bytes, caller, called}
+                                               : MessageReceived{link.at_from, *send->bytes, link.dialled, hosts[to].ip};
           CarryOut(to, hosts[to].core->Handle(now, received));
         }
       } else if (std::get_if<AskSeeds>(&effect)) {

@@ -200,7 +200,7 @@ class Node {
   void Check(const Effects& effects) {
     for (const Effect& effect : effects) {
       if (const auto* send = std::get_if<Send>(&effect)) {
-        const auto sent = Decode(send->bytes);
+        const auto sent = Decode(*send->bytes);
         Require(std::holds_alternative<Message>(sent) && std::get<Message>(sent).header.sender == self_);
       } else if (const auto* open = std::get_if<OpenLink>(&effect)) {
         Require(core_->nodes().contains(open->node));

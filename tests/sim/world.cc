@@ -378,15 +378,15 @@ void World::AfterStep(int node, const Effects& effects) {
 
 void World::SendOne(int node, cluster::Send& send) {
   if (!network_.IsOpen(node, send.link)) return Count("sends on closed links");
-  if (send.bytes[13] > 2 || random_.Chance(0.05)) {  // all but gossip, and some of that
-    auto decoded = cluster::Decode(send.bytes);
+  if (send.bytes->at(13) > 2 || random_.Chance(0.05)) {  // all but gossip, and some of that
+    auto decoded = cluster::Decode(*send.bytes);
     if (auto* error = std::get_if<cluster::DecodeError>(&decoded))
       Violate(fmt::format("n{} sends what cannot be decoded: {}", node, error->reason));
   }
   ++servers_[node].costs.messages;
-  servers_[node].costs.bytes += send.bytes.size();
-  checker_.OnSend(node, network_.PeerOf(node, send.link), send.bytes);
-  network_.Send(node, send.link, std::move(send.bytes));
+  servers_[node].costs.bytes += send.bytes->size();
+  checker_.OnSend(node, network_.PeerOf(node, send.link), *send.bytes);
+  network_.Send(node, send.link, *send.bytes);
 }
 
 void World::CarryOutOne(int node, cluster::Effect& effect) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cluster/bus/message.h"
+#include "protocol/output_buffer.h"
 #include "server/base/clock.h"
 #include "server/base/reused_buffer.h"
 #include "server/net/event_loop.h"
@@ -18,6 +19,7 @@ namespace {
 
 // Longest message of somebody unknown: a ping that tells of ten thousand nodes.
 constexpr uint32_t kStrangersMessageMax = 1u << 20;
+constexpr size_t kLargeMessageBytes = 64 << 10;
 constexpr int kBetweenReplacementsMs = 200, kGraceMs = 10'000;
 constexpr int64_t kRefusalLogPeriodUs = 10'000'000;
 constexpr int64_t kRefusalLifetimeUs = 10'000'000;  // longer than the pause between two attempts
@@ -170,13 +172,36 @@ size_t ClusterBus::SendLimit(const Link& link) const {
   return std::clamp(memory / kShareOfMemory, kDefaultMin, kDefaultMax) + link.largest_message;
 }
 
-void ClusterBus::Send(cluster::LinkId id, std::string_view bytes) {
+// Its memory counts once, until the last link has sent it.
+struct ClusterBus::LargeMessage {
+  cluster::SharedBytes bytes;
+  protocol::ByteShare of_all_links, of_bus;
+};
+
+void ClusterBus::SendWithoutCopy(TcpLink& tcp, const cluster::SharedBytes& bytes) {
+  using Reference = std::shared_ptr<LargeMessage>;
+  Reference message = last_large_message_.lock();
+  if (message == nullptr || message->bytes != bytes) {
+    last_large_message_ = message = std::make_shared<LargeMessage>();
+    message->bytes = bytes;
+    message->of_all_links.CountIn(reactor_.loop().link_bytes());
+    message->of_all_links.Set(AllocatedSize(bytes->capacity() + 1));
+    message->of_bus.CountIn(large_message_bytes_);
+    message->of_bus.Set(bytes->size());
+  }
+  const auto release = [](void* reference, const void*) { delete static_cast<Reference*>(reference); };
+  protocol::OutputBuffer output;
+  output.AppendKept(*bytes, {.release = release, .keeper = new Reference(std::move(message))});
+  tcp.Send(output);
+}
+
+void ClusterBus::Send(cluster::LinkId id, const cluster::SharedBytes& bytes) {
   auto it = links_.find(id);
   if (it == links_.end() || it->second.handshake != nullptr || !it->second.tcp->open()) return;
   Link& link = it->second;
   TcpLink& tcp = *link.tcp;
-  link.largest_message = std::max(bytes.size(), tcp.pending() == 0 ? 0 : link.largest_message);
-  if (tcp.pending() + bytes.size() > SendLimit(link)) {
+  link.largest_message = std::max(bytes->size(), tcp.pending() == 0 ? 0 : link.largest_message);
+  if (tcp.pending() + bytes->size() > SendLimit(link)) {
     log::Warning("Cluster bus link to {} holds {} unsent bytes, more than cluster-link-sendbuf-limit; closing it",
                  tcp.peer_ip(), tcp.pending());
     tcp.Close();
@@ -184,7 +209,7 @@ void ClusterBus::Send(cluster::LinkId id, std::string_view bytes) {
     return;
   }
   ++link.counts.sent;
-  tcp.Send(bytes);
+  bytes->size() >= kLargeMessageBytes ? SendWithoutCopy(tcp, bytes) : tcp.Send(*bytes);
 }
 
 void ClusterBus::Close(cluster::LinkId id) {
@@ -246,10 +271,10 @@ size_t ClusterBus::pending(cluster::LinkId id) const {
   return it == links_.end() ? 0 : it->second.tcp->pending();
 }
 
-std::vector<ClusterBus::Figures> ClusterBus::figures() const {
-  std::vector<Figures> all;
-  for (const auto& [id, link] : links_) all.push_back({id, link.tcp->pending(), link.received.size()});
-  return all;
+size_t ClusterBus::buffer_bytes() const {
+  size_t bytes = *large_message_bytes_;
+  for (const auto& [id, link] : links_) bytes += link.tcp->pending_copies() + link.received.size();
+  return bytes;
 }
 
 }  // namespace tessera

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cluster/core.h"
+#include "protocol/byte_share.h"
 #include "protocol/error.h"
 #include "server/cluster/bus/group_handshake.h"
 #include "server/config/config.h"
@@ -35,7 +36,7 @@ class ClusterBus {
   Error Listen(const std::vector<std::string>& addresses, uint16_t port, int backlog, uint32_t firewall_mark);
   void Open(const cluster::OpenLink& open, int timeout_ms, const std::string& source_address);
   // Beyond cluster-link-sendbuf-limit, it closes the link and reports that to the core.
-  void Send(cluster::LinkId link, std::string_view bytes);
+  void Send(cluster::LinkId link, const cluster::SharedBytes& bytes);
   void Close(cluster::LinkId link);
 
   // Links that are plain and should not be any more give way to encrypted ones. One after the other, and each first by
@@ -57,12 +58,8 @@ class ClusterBus {
   };
   std::optional<Refusal> RecentRefusal() const;
 
-  struct Figures {
-    cluster::LinkId link;
-    size_t pending;   // bytes not yet sent
-    size_t received;  // bytes kept of a message that has not arrived whole
-  };
-  std::vector<Figures> figures() const;
+  // The memory of unsent messages, and of those that have not arrived whole.
+  size_t buffer_bytes() const;
   size_t pending(cluster::LinkId id) const;
   size_t links() const { return links_.size(); }
   // The two ends of a link count the same messages, so one can report to the other how far it has read.
@@ -73,6 +70,7 @@ class ClusterBus {
   uint64_t received_messages() const { return received_messages_; }  // on all links
 
  private:
+  struct LargeMessage;
   struct Link {
     std::shared_ptr<TcpLink> tcp;
     std::string received;  // not yet a whole message
@@ -82,6 +80,7 @@ class ClusterBus {
     MessageCounts counts = {};
   };
   size_t SendLimit(const Link& link) const;
+  void SendWithoutCopy(TcpLink& tcp, const cluster::SharedBytes& bytes);
   void NoteRefusal(const Link& link, std::string_view closing_reason);
   void ExpectHandshake(Link& link, GroupHandshake::Side side) const;
   void OnConnected(cluster::LinkId id);
@@ -110,6 +109,8 @@ class ClusterBus {
   int64_t dropped_type_ = kDropNothing;
   int64_t next_refusal_log_us_ = 0;
   std::optional<Refusal> refusal_;
+  const protocol::ByteShare::Total large_message_bytes_ = std::make_shared<size_t>();
+  std::weak_ptr<LargeMessage> last_large_message_;
 };
 
 }  // namespace tessera

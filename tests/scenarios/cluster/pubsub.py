@@ -4,6 +4,7 @@ what becomes of listeners when a slot leaves."""
 import glob
 
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
+from support.peak_memory import peak_bytes
 from support.process import Server
 from support.resp import Error
 from support.scenario import equal
@@ -96,6 +97,19 @@ def test_a_large_message_holds_up_nobody(options):
     for server, earlier in zip(cluster.servers, earlier_logs):
         log = server.log().removeprefix(earlier)
         assert "Cluster state changed: fail" not in log and "FAIL" not in log, log
+
+
+def test_the_links_share_one_copy_of_a_large_message(options):
+    cluster = Cluster(options.server, nodes=6, node_timeout_ms=60_000, appendonly="no")
+    cluster.create(replicas=0)
+    every_link_is_up(cluster.servers)
+    sender, message = cluster.servers[0], bytes(range(250)) * 16_000
+    clients = [listener(server, "SUBSCRIBE", "news") for server in cluster.servers[1:]]
+    peak, used = peak_bytes(sender), int(sender.info()["used_memory"])
+    sender.call("PUBLISH", "news", message)
+    assert all(client.read()[2] == message for client in clients)
+    assert peak_bytes(sender) - peak < 6 * len(message)
+    eventually(lambda: int(sender.info()["used_memory"]) - used < len(message), 60, "the message is freed")
 
 
 def test_shard_messages_stay_in_the_shard(options):

@@ -194,8 +194,8 @@ void Fleet::CarryOut(int node, cluster::Effects effects) {
     if (auto* send = std::get_if<cluster::Send>(&effect)) {
       if (!network_.IsOpen(node, send->link)) continue;
       ++host.traffic.messages;
-      host.traffic.message_bytes += send->bytes.size();
-      network_.Send(node, send->link, std::move(send->bytes));
+      host.traffic.message_bytes += send->bytes->size();
+      network_.Send(node, send->link, *send->bytes);
     } else if (const auto* open = std::get_if<cluster::OpenLink>(&effect)) {
       const std::string& ip = open->by_name ? hosts[nodes_by_name_.at(open->hostname)].ip : open->ip;
       network_.Dial(node, open->link, ip, open->bus_port);
