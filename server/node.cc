@@ -477,6 +477,7 @@ int Node::Run(const StartHooks& hooks) {
   if (!p.frontend.listeners().awaits_readiness()) p.frontend.listeners().LogReadiness();
   p.ready = true;
   p.activity.Reset();
+  p.activity.has_started_empty = p.services.keyspace.size() == 0;
   p.run_record.Start(*files_, p.config.dbfilename, UnixUs() / 1'000'000, p.activity);
   p.activity_collector.Start(p.services, {UnixUs() / 1000, MonotonicUs()});
   p.InformSystemd();

@@ -56,6 +56,8 @@ class SessionLink {
   // Why the next reply is late: the ReplyBarrier::Conditions that it waits for, or other nodes on proxy-port.
   virtual uint8_t UnmetConditions(const ReplyBarrier& /*barrier*/) const { return 0; }
   virtual bool AwaitsShards() const { return false; }
+  // The input that has been read, and not yet executed.
+  virtual std::string_view PendingInput() const { return {}; }
   // The output that the socket has taken, and that the peer has not received yet.
   virtual size_t BytesInFlight() const { return 0; }
   // For a command that talks to the client by itself, as the script debugger does. Null without a client's socket.

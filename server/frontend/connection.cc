@@ -3,12 +3,12 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <bit>
 #include <cassert>
 #include <cstring>
 #include <span>
 #include <utility>
 
+#include "server/base/reused_buffer.h"
 #include "server/clients/blocking.h"
 #include "server/clients/client_limits.h"
 #include "server/clients/clients.h"
@@ -269,9 +269,7 @@ void Connection::Process(ReadBuffers& input) {
   const Transaction& transaction = session_.transaction;
   const size_t bytes = reader_.allocated() - reader_.capacity() + argument_bytes + transaction.bytes +
                        transaction.commands.size() * 2 * sizeof(QueuedCommand);
-  // The allocator rounds up to four sizes for each doubling.
-  const size_t step = std::max<size_t>(std::bit_floor(reader_.capacity()) / 4, 1);
-  session_.input.Set(((reader_.capacity() + step - 1) & ~(step - 1)) + bytes + bytes / 4);
+  session_.input.Set(AllocatedSize(reader_.capacity()) + bytes + bytes / 4);
   frontend_.spare_input_share_.Set(frontend_.spare_input_.capacity);
 }
 
@@ -415,6 +413,9 @@ void Connection::CloseAfterReply() {
   if (closed_) return;
   closed_ = true;
   if (!reason.empty()) log::Debug("Client {} ({}) gone: {}", session_.id, session_.peer, reason);
+  // The parser takes a TLS handshake for an incomplete inline command, so the client gets no reply and gives up.
+  if (reader_.Buffered().starts_with("\x16\x03"))
+    RecordClientError(frontend_.services(), session_, {kUnexpectedTlsFailure});
   stream_->SendCloseNotify();
   Want(false, false);
   close(fd());

@@ -91,6 +91,7 @@ class Connection final : public SessionLink,
   Figures figures() const override;
   uint8_t UnmetConditions(const ReplyBarrier& barrier) const override { return held_.Unmet(barrier); }
   bool AwaitsShards() const override;
+  std::string_view PendingInput() const override { return reader_.Buffered(); }
   size_t BytesInFlight() const override;
   ByteStream* stream() override { return stream_.get(); }
   void BecomeLinkFrom(std::string_view node_id) override;

@@ -213,6 +213,7 @@ void AddPast(const Services& services, Now now, status::NodeActivity& report) {
   for (size_t kind = 0; kind < std::size(kRepetitionNames); ++kind)
     if (const auto repeats = log.MostRepeats(static_cast<RepeatedEvent>(kind), now.unix_s()); repeats.count != 0)
       report.repetitions.push_back({std::string(kRepetitionNames[kind]), repeats.subject, repeats.count});
+  report.has_started_empty = log.has_started_empty && log.restore_client_id == 0 ? 1 : 0;
   if (now.mono_us - log.last_flush.mono_us > kFlushAgeUsMax) return;
   report.flushed_keys = static_cast<int64_t>(log.last_flush.keys);
   report.hits_since_flush = static_cast<int64_t>(services.stats.keyspace_hits - log.last_flush.hits_before);
@@ -257,6 +258,7 @@ status::NodeActivity ReportActivity(const Services& services, Now now, const Vie
   const ActivityLog& log = services.activity;
   status::NodeActivity report = {.unix_s = now.unix_s(), .requests_per_s = log.requests_per_s, .history = log.history};
   const int64_t now_s = now.mono_us / 1'000'000;
+  report.proxy_port = services.config.proxy_port;
   AddErrors(services, now_s, viewer, report);
   AddClosings("the option timeout", log.idle_timeouts, now_s, report);
   AddClosings("CLIENT KILL", log.killed_clients, now_s, report);

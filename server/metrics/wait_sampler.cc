@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/resp_parser.h"
 #include "server/clients/blocking.h"
 #include "server/clients/clients.h"
 #include "server/execution/reply_barrier.h"
@@ -10,6 +11,7 @@
 #include "server/records/activity_log.h"
 #include "server/records/stats.h"
 #include "server/rows/command.h"
+#include "server/rows/command_table.h"
 #include "server/rows/upkeep.h"
 
 namespace tessera {
@@ -50,6 +52,24 @@ std::optional<ClientWaits::Cause> CauseOfLateReply(const ReplyBarrier& barrier, 
   return std::nullopt;
 }
 
+// A worker may pipeline more blocking commands, or a few others, on purpose. Libraries add PINGs.
+bool HasBacklogOfRequests(const CommandTable& commands, const SessionLink& link) {
+  constexpr size_t kBytesMax = 4 << 10;
+  constexpr int kRequestsMin = 4;
+  std::string_view input = link.PendingInput().substr(0, kBytesMax);
+  protocol::RequestParser parser;
+  std::vector<std::string_view> argv;
+  int requests = 0;
+  while (requests < kRequestsMin && !input.empty()) {
+    const protocol::ParseResult result = parser.Parse(input, argv);
+    if (result.status != protocol::ParseResult::Status::kCommand) break;
+    input.remove_prefix(result.consumed);
+    const CommandRow* row = commands.FindTop(argv[0]);
+    if (row != nullptr && !row->keys.empty() && !row->has(kBlocking)) ++requests;
+  }
+  return requests == kRequestsMin;
+}
+
 // Asking the kernel takes a system call, so it is done only for some of the clients that get large replies.
 bool HasRepliesInFlight(const Session& session, int64_t now_s, int& calls_left) {
   constexpr uint64_t kLargeReplyBytes = 16 << 10, kInFlightBytesMin = 64 << 10;
@@ -78,7 +98,8 @@ std::optional<ClientWaits::Cause> CauseOfWait(const Services& services, const Se
     case BlockKind::kNone:
       return CauseOfLateReply(services.barrier, *session.link);
     case BlockKind::kKeys:
-      return ClientWaits::kData;
+      return HasBacklogOfRequests(services.commands, *session.link) ? ClientWaits::kBlockingCommand
+                                                                    : ClientWaits::kData;
     case BlockKind::kWait:
     case BlockKind::kWaitAof:
       return ClientWaits::kWaitCommand;

@@ -88,6 +88,7 @@ class ActivityLog {
   int64_t cpu_mark_us = 0;                      // ThreadUs() shortly before the running command
   int64_t disk_bytes = 0, free_disk_bytes = 0;  // of dir; 0 if the node does not save
   Flush last_flush;
+  bool has_started_empty = false;
   PrefixProposal script_prefix;
   std::vector<KeyPosition> sampled_keys;  // reused
   LastHour history;

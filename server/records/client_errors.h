@@ -16,7 +16,7 @@ struct CommandRow;
 // Failures without a code of their own.
 inline constexpr std::string_view kUnknownCommandFailure = "ERR unknown command",
                                   kProtocolFailure = "ERR Protocol error", kHandshakeFailure = "TLS handshake error",
-                                  kWatchFailure = "WATCH conflict";
+                                  kWatchFailure = "WATCH conflict", kUnexpectedTlsFailure = "TLS on a plain port";
 
 // The first word of an error if it looks like a code, and otherwise ERR. A script may begin its error with a key.
 std::string_view CodeForStatus(std::string_view error);

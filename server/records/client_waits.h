@@ -24,6 +24,7 @@ struct ClientWaits {
     kShards,
     kNetwork,
     kOwnCommand,
+    kBlockingCommand,
     kData,  // the client has asked to wait, so this is no latency
     kCauseCount
   };
@@ -40,6 +41,7 @@ struct ClientWaits {
                                                            "other shards",
                                                            "the network to their clients",
                                                            "a command in the background",
+                                                           "a blocking command on their connection",
                                                            "data, as with BLPOP"};
 
   struct Times {

@@ -22,7 +22,7 @@ std::string Encoded(int64_t number) { return std::to_string(number); }
 std::string Encoded(const std::string& text) { return PercentEncoded(text); }
 
 void ReadField(const Fields& fields, std::string_view name, int64_t& number) {
-  number = Plausible(fields.Number(name));
+  if (fields.Has(name)) number = Plausible(fields.Number(name));
 }
 void ReadField(const Fields& fields, std::string_view name, std::string& text) {
   text = PercentDecoded(fields.Text(name));

@@ -154,6 +154,8 @@ struct NodeActivity {
     visit("unread_trimmed_entries", self.unread_trimmed_entries);
     visit("disk_bytes", self.disk_bytes);
     visit("free_disk_bytes", self.free_disk_bytes);
+    visit("proxy_port", self.proxy_port);
+    visit("has_started_empty", self.has_started_empty);
     visit("flushed_keys", self.flushed_keys);
     visit("hits_since_flush", self.hits_since_flush);
     visit("misses_since_flush", self.misses_since_flush);
@@ -199,6 +201,8 @@ struct NodeActivity {
   int64_t disk_bytes = 0, free_disk_bytes = 0;
   std::vector<Quantity> certificates;  // each option, and the Unix time of its expiry
   std::vector<Repeated> repetitions;
+  int64_t proxy_port = -1;  // if an older node does not report it
+  int64_t has_started_empty = 0;
   int64_t flushed_keys = 0, hits_since_flush = 0, misses_since_flush = 0;  // within 5 minutes
 };
 

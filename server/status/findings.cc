@@ -9,12 +9,12 @@
 namespace tessera::status {
 namespace {
 
-std::optional<Finding> ApplyRule(const Rule& rule, const Survey& survey, const ShardLoad& all_shards) {
+std::optional<Finding> ApplyRule(const Rule& rule, const Survey& survey, const Totals& totals) {
   Verdict worst;
   int64_t nodes = 0;
   for (const Member& member : survey.members) {
     if (member.report.activity == nullptr) continue;
-    Verdict evidence = rule.find({all_shards, member, *member.report.activity});
+    Verdict evidence = rule.find({totals, member, *member.report.activity});
     if (!evidence) continue;
     ++nodes;
     evidence->text = fmt::format("{} {}.", NameOf(member), evidence->text);
@@ -29,11 +29,11 @@ std::optional<Finding> ApplyRule(const Rule& rule, const Survey& survey, const S
 
 std::vector<Finding> FindCauses(const Survey& survey) {
   std::vector<Finding> findings;
-  const ShardLoad all_shards = ShardLoad::Of(survey);
+  const Totals totals = Totals::Of(survey);
   for (const std::span<const Rule> rules :
        {ErrorRules(), WaitRules(), SaturationRules(), RepetitionRules(), DataRules()})
     for (const Rule& rule : rules)
-      if (std::optional<Finding> finding = ApplyRule(rule, survey, all_shards)) findings.push_back(std::move(*finding));
+      if (std::optional<Finding> finding = ApplyRule(rule, survey, totals)) findings.push_back(std::move(*finding));
   std::ranges::stable_partition(findings, &Finding::is_problem);
   return findings;
 }

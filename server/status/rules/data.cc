@@ -1,6 +1,7 @@
 // Risks in the keys, and in how the load is spread over them.
 #include <algorithm>
 
+#include "server/records/repetition.h"
 #include "server/status/rules/rule.h"
 
 namespace tessera::status {
@@ -37,7 +38,7 @@ Verdict FindHotShard(const Suspect& node) {
   const int64_t rate = RecentRequestRate(node.activity);
   if (node.member.slots.empty() || rate < kBusyRequestsPerS) return std::nullopt;
   if (!UsesHalfACore(node.activity) && !FindHotKey(node)) return std::nullopt;
-  const int64_t others = node.all_shards.shards - 1, their_rate = node.all_shards.requests_per_s - rate;
+  const int64_t others = node.totals.shards - 1, their_rate = node.totals.requests_per_s - rate;
   if (others == 0 || rate < their_rate / others * kFactor) return std::nullopt;
   return Evidence{rate,
                   fmt::format("gets {} requests/s, and the other shards {} on average", CountText(rate),
@@ -148,6 +149,24 @@ Verdict FindMissesAfterFlush(const Suspect& node) {
       "If that was a mistake, the timeline has its time for tessera-cluster restore --until."};
 }
 
+// A restart also erases the history that FindSuddenMisses needs.
+Verdict FindMissesAfterRestart(const Suspect& node) {
+  constexpr int64_t kMissesMin = 100;
+  const NodeActivity& activity = node.activity;
+  const auto has_had = [&activity](RepeatedEvent event) {
+    return std::ranges::count(activity.repetitions, kRepetitionNames[static_cast<size_t>(event)], &Repeated::kind) != 0;
+  };
+  const bool may_have_synchronised = !node.is_primary() || has_had(RepeatedEvent::kRoleChange);
+  if (!has_had(RepeatedEvent::kCrash) || activity.has_started_empty == 0 || may_have_synchronised) return std::nullopt;
+  const int64_t hits = activity.history.Sum(LastHour::kHits, kMinuteS);
+  const int64_t misses = activity.history.Sum(LastHour::kMisses, kMinuteS);
+  if (misses < std::max(kMissesMin, hits)) return std::nullopt;
+  return Evidence{misses,
+                  fmt::format("had no keys after a crash or a kill, and {} of the last minute's reads have missed",
+                              PercentText(misses, hits + misses)),
+                  "If the keys should survive a restart, check its volume and the options save and appendonly."};
+}
+
 // Misses have taken the place of hits. A new job that looks for absent keys only adds misses.
 Verdict FindSuddenMisses(const Suspect& node) {
   constexpr int64_t kReadsMin = 500;
@@ -169,18 +188,22 @@ Verdict FindSuddenMisses(const Suspect& node) {
 
 }  // namespace
 
-ShardLoad ShardLoad::Of(const Survey& survey) {
-  ShardLoad load;
+Totals Totals::Of(const Survey& survey) {
+  Totals totals;
   for (const Member& member : survey.members) {
-    if (member.slots.empty() || member.report.activity == nullptr) continue;
-    ++load.shards;
-    load.requests_per_s += RecentRequestRate(*member.report.activity);
+    if (member.report.activity == nullptr) continue;
+    ++totals.nodes;
+    totals.proxy_ports += member.report.activity->proxy_port > 0 ? 1 : 0;
+    if (member.slots.empty()) continue;
+    ++totals.shards;
+    totals.requests_per_s += RecentRequestRate(*member.report.activity);
   }
-  return load;
+  return totals;
 }
 
 std::span<const Rule> DataRules() {
   static constexpr Rule kRules[] = {{"Flushed keys", FindMissesAfterFlush},
+                                    {"Empty restart", FindMissesAfterRestart},
                                     {"Sudden misses", FindSuddenMisses},
                                     {"Sudden evictions", FindEvictionBurst},
                                     {"Possible leak", FindLeak},

@@ -30,6 +30,7 @@ std::string_view RemedyForError(std::string_view code) {
        "The client needs a command that is missing or renamed. Its error message has the name."},
       {kProtocolFailure, "The client uses TLS or another protocol on this port, or exceeds proto-max-bulk-len."},
       {kHandshakeFailure, "The node's log has the reason. Check the client's TLS settings and both certificates."},
+      {kUnexpectedTlsFailure, "Connect the client to tls-port."},
       {kWatchFailure, "Clients compete for a watched key. A script or an atomic command needs no retries."}};
   for (const auto& [known, remedy] : kRemedies)
     if (known == code) return remedy;
@@ -153,6 +154,13 @@ Verdict FindClosedConnections(const Suspect& node) {
       "The log names the clients. Send less at once, or raise client-query-buffer-limit or maxmemory-clients."};
 }
 
+// The node never sees these clients. But a load balancer usually expects the port on every node.
+Verdict FindMissingProxyPort(const Suspect& node) {
+  if (node.activity.proxy_port != 0 || 4 * node.totals.proxy_ports < 3 * node.totals.nodes) return std::nullopt;
+  return Evidence{0, fmt::format("has no proxy-port, unlike {}", Counted(node.totals.proxy_ports, "other node")),
+                  "It refuses the clients that a load balancer sends to that port. Check its configuration."};
+}
+
 Verdict FindFailingTieringDisk(const Suspect& node) {
   const std::optional<TieringReport>& tiering = node.member.report.tiering;
   if (!tiering || !tiering->disk_fails()) return std::nullopt;
@@ -187,6 +195,7 @@ std::span<const Rule> ErrorRules() {
                                     {"Refused writes", FindRefusedWrites},
                                     {"Refused connections", FindRefusedConnections},
                                     {"Closed connections", FindClosedConnections},
+                                    {"Missing port", FindMissingProxyPort},
                                     {"Slow client", FindUnreadReplies},
                                     {"Failing disk", FindFailingTieringDisk},
                                     {"Damaged values", FindDamagedValues},

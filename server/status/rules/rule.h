@@ -29,15 +29,16 @@ inline void KeepWorse(Verdict& worst, Evidence other) {
     worst = std::move(other);
 }
 
-// Of the primaries that report their activity.
-struct ShardLoad {
-  static ShardLoad Of(const Survey& survey);
+// Of the nodes that report their activity.
+struct Totals {
+  static Totals Of(const Survey& survey);
 
-  int64_t shards = 0, requests_per_s = 0;
+  int64_t nodes = 0, proxy_ports = 0;
+  int64_t shards = 0, requests_per_s = 0;  // of the primaries
 };
 
 struct Suspect {
-  const ShardLoad& all_shards;
+  const Totals& totals;
   const Member& member;
   const NodeActivity& activity;
 

@@ -21,6 +21,7 @@ std::string_view RemedyForWait(std::string_view cause) {
       {kMigration, "Check the other node of the migration, and its link."},
       {kTransaction, "Find the transaction in the slow log. With a hash tag, its keys need no locks."},
       {kNetwork, "Large replies fill the link, or the clients read slowly. Look for a large hot key."},
+      {kBlockingCommand, "Give commands such as BLPOP a connection of their own. CLIENT LIST flags them with b."},
       {kShards, "Check the other primaries, and the network between the nodes."}};
   for (const auto& [known, remedy] : kRemedies)
     if (ClientWaits::kNames[known] == cause) return remedy;
@@ -46,7 +47,7 @@ Verdict FindWaits(const Suspect& node) {
     text += is_stuck ? fmt::format("for {} of the last minute", DurationText(wait.stuck_usec))
                      : DurationText(mean_us) + " on average";
     if (wait.longest_usec != 0) text += ", and one has now waited " + DurationText(wait.longest_usec);
-    const bool is_by_choice = is(kWaitCommand, kNetwork, kOwnCommand);
+    const bool is_by_choice = is(kWaitCommand, kNetwork, kOwnCommand, kBlockingCommand);
     // The shard that causes a wait knows more than the node that forwards the request.
     KeepWorse(worst, {is(kShards) ? 0 : wait.usec, text, RemedyForWait(wait.cause),
                       !is_by_choice && wait.longest_usec >= kProblemUs});

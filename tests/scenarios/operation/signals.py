@@ -4,6 +4,7 @@ import os
 import re
 import resource
 import socket
+import struct
 import subprocess
 import time
 from pathlib import Path
@@ -66,6 +67,19 @@ def test_any_error_counts(options, command, shown):
     contains(activity(server), "activity_failures:50\r")
 
 
+def test_clients_that_expect_another_port(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
+    replica = cluster.add_replica(cluster.source)
+    replica.call("CONFIG", "SET", "proxy-port", free_port())
+    assert "Missing port" not in findings(options, cluster.source)
+    replica.call("CONFIG", "SET", "proxy-port", 0)
+    for _ in range(100):
+        with cluster.source.client() as client:
+            client.send_raw(b"\x16\x03\x01\x02\x00\x01\x00\x0a")
+    wait_for_finding(options, cluster.source, "Errors", "TLS on a plain port")
+    wait_for_finding(options, cluster.source, "Missing port", replica.address)
+
+
 def test_errors_that_clients_handle_do_not_count(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     handled = [
@@ -123,6 +137,39 @@ def test_a_forgotten_pause_and_an_endless_script_on_another_shard(options):
     wait_for_state(options, cluster.source, "problem")
     for port in (cluster.source.port, cluster.source.options["proxy-port"], cluster.third.port):
         tool(options.server, "status", "-p", port, "--timeout=60", exit_code=1, says="SCRIPT KILL")
+
+
+def test_only_ordinary_requests_wait_behind_a_blocking_command(options):
+    server, cause = new_server(options), "a blocking command on their connection"
+    clients = [server.client() for _ in range(4)]
+    for client, behind in zip(clients, (b"LLEN jobs\r\n", b"PING\r\n" * 4, b"BLPOP jobs 0\r\n" * 4)):
+        client.send_raw(b"BLPOP jobs 0\r\n" + behind)
+    eventually(lambda: server.info()["blocked_clients"] == "3", 60, "the workers are blocked")
+    assert cause not in tool(options.server, "top", server.address, "--timeout=60", says="data, as with BLPOP")
+    clients[3].send_raw(b"BLPOP jobs 0\r\n" + b"GET a\r\n" * 4)
+    wait_for_finding(options, server, "Waits", cause)
+
+
+@pytest.mark.extended
+def test_a_slow_link_and_connections_that_are_reset(options):
+    server = new_server(options)
+    server.call("SET", "large", "x" * 400_000)
+    slow, pool = server.client(), [server.client() for _ in range(24)]
+    slow.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
+    slow.send_raw(b"GET large\r\n")
+
+    def are_both_named():
+        slow.socket.recv(100)
+        slow.send_raw(b"GETRANGE large 0 20000\r\n")
+        for _ in range(6):
+            with pool.pop(0) as oldest:
+                oldest.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                oldest("PING")
+            pool.append(server.client())
+        found = findings(options, server)
+        return "the network" in found.get("Waits", "") and "resets" in found.get("Closed connections", "")
+
+    eventually(are_both_named, 90, "the status names both", interval_s=0.5)
 
 
 def test_a_silent_replica_and_its_synchronisations(options):
@@ -232,6 +279,20 @@ def test_crashes_are_remembered_and_planned_restarts_are_no_crashes(options):
         end()
     contains(findings(options, server.start())["Restarts"], "crashed or was killed 2 times")
     tool(options.server, "top", server.address, "--timeout=60", says="Restarted after a crash")
+
+
+def test_misses_are_blamed_on_a_restart_only_if_it_left_no_keys(options):
+    new, saved, lost = servers = [new_server(options, appendonly="no") for _ in range(3)]
+    saved.call("SET", "a", 1)
+    saved.call("SAVE")
+    for server in (saved, lost):
+        server.kill()
+        server.start()
+    for server in servers:
+        server.call("MGET", *range(200))
+    wait_for_finding(options, lost, "Empty restart", "100%")
+    for server in (new, saved):
+        assert "Empty restart" not in findings(options, server)
 
 
 def has_recorded_role(replica):
