@@ -278,7 +278,10 @@ void PropagateElements(CommandContext& ctx, std::string_view key, const store::L
 uint64_t WorkOfSort(const Request& request, const store::Object& source) {
   const uint64_t wanted = WorkOf(source, static_cast<uint64_t>(request.count));
   const bool sorts = !request.as_it_is || source.type() == store::Type::kSet;
-  return kHeavyWork * (2 * (sorts ? WorkOf(source) : wanted) + request.get.size() * wanted);
+  const uint64_t read = sorts ? WorkOf(source) : wanted;
+  // A first page takes about one comparison for each of the other elements.
+  const uint64_t ordered = request.by || request.offset > 0 ? read : wanted;
+  return kHeavyWork * (read + ordered + request.get.size() * wanted);
 }
 
 void SortEntry(CommandContext& ctx, Request& request, EntryRef entry) {
