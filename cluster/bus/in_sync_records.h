@@ -63,6 +63,9 @@ struct InSyncReport {
   std::vector<InSyncRecord> records;
   // Only to the sender's primary: the incarnation of that primary from which the sender last received data.
   std::optional<uint64_t> followed;
+  // Only from a primary that has restarted and not resumed: the other replicas that share its history with the
+  // receiver.
+  std::vector<NodeId> siblings = {};
 };
 
 class InSyncRecords {

@@ -24,6 +24,7 @@
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
 //      type 0x7411 followed   incarnation u64; it comes after the in-sync extension, and belongs to it
+//      type 0x7412 siblings   node IDs; likewise
 //      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms)
 //      type 0x7421 placement  zone u64, host u64
 #include "cluster/bus/message_extensions.h"
@@ -55,6 +56,7 @@ enum ExtensionType : uint16_t {
   kSettingsReport = 0x7406,
   kInSyncReport = 0x7410,
   kFollowedIncarnation = 0x7411,
+  kSiblings = 0x7412,
   kFailoverOptions = 0x7420,
   kPlacement = 0x7421,
 };
@@ -165,6 +167,12 @@ void WriteInSyncReport(FieldWriter& w, const InSyncReport& report) {
   w.U64(report.digest);
   w.U64(report.complete ? 1 : 0);
   w.Padded(text, padded);
+  if (!report.siblings.empty()) {
+    w.U32(static_cast<uint32_t>(kExtensionHeaderSize + report.siblings.size() * NodeId::kLength));
+    w.U16(kSiblings);
+    w.U16(0);
+    for (const NodeId& id : report.siblings) w.Id(id);
+  }
   if (!report.followed) return;
   w.U32(kExtensionHeaderSize + 8);
   w.U16(kFollowedIncarnation);
@@ -241,7 +249,8 @@ size_t CountExtensions(const Extensions& e) {
          (e.shard_id ? 1 : 0) + !e.client.ipv4.empty() + !e.client.ipv6.empty() + (e.client.port != 0) +
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
          (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0) + (e.zone ? 1 : 0) + (e.failover ? 1 : 0) +
-         (e.placement ? 1 : 0) + (e.in_sync && e.in_sync->followed ? 1 : 0);
+         (e.placement ? 1 : 0) + (e.in_sync && e.in_sync->followed ? 1 : 0) +
+         (e.in_sync && !e.in_sync->siblings.empty() ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -293,6 +302,9 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       break;
     case kFollowedIncarnation:
       if (e.in_sync) e.in_sync->followed = payload.U64();
+      break;
+    case kSiblings:
+      while (e.in_sync && payload.left() > 0 && payload.error().empty()) e.in_sync->siblings.push_back(payload.Id());
       break;
     case kChallenge:
       e.challenge = payload.Raw(kNonceBytes);

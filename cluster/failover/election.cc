@@ -219,6 +219,8 @@ Decisions Election::Advance() {
     return {};
   }
   if (view_.options.in_group() && !Votes(view_.me()) && !manual) return {};  // it is no member
+  // The restarted primary has changed its choice. Further requests would only take votes from the other replica.
+  if (manual_.primary_restarted() && in_sync_.MembershipOf(view_.me()) == InSync::Membership::kOutside) return {};
   // Not even an operator can promote half a dataset. The loading goes on although the primary has failed.
   if (view_.replication.dataset == Dataset::kLoading) {
     Cancel();

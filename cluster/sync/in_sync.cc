@@ -105,6 +105,10 @@ void InSync::Inherit(const NodeId& predecessor) {
     history_.OnFollows(node->id);
     history_.PartAt(node->id, view_.replication.data_offset);
   }
+  // A predecessor that has resumed since has a newer record, and its history may have parted from theirs.
+  if (const auto peer = peers_.find(predecessor);
+      peer != peers_.end() && peer->second.siblings_version == record->version)
+    for (const NodeId& id : peer->second.siblings) history_.AddSibling(id);
 }
 
 // If this primary fails before its first write, its successor must know the inherited copies.
@@ -134,6 +138,9 @@ Decisions InSync::RefreshState() {
   Decisions out;
   if (!view_.loading && !view_.restart && std::exchange(restarted_at_, std::nullopt)) out.Add(decide::Save::kDurably);
   if (resumes_at_ && !view_.loading && !view_.restart) OnResumed(*resumes_at_, out);
+  // The recovery of transactions commits even with too few members. A new version makes commits wait for the save.
+  const bool commits_with_members = state_.may_commit && !state_.required.empty();
+  if ((state_.may_write || commits_with_members) && history_.ForgetSiblings()) Publish(*own(), out);
   // From the first write on, the predecessor's copy belongs to another history.
   if (state_.may_write && !inherited_.empty()) {
     inherited_.clear();
@@ -330,6 +337,7 @@ std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
   for (const auto& [id, record] : records_.all())
     if (report.complete || id == view_.me().id) report.records.push_back(record);
   if (peer.id == view_.me().primary && peer.id == followed_) report.followed = followed_history_.incarnation();
+  if (view_.restart && peer.primary == view_.me().id) report.siblings = history_.SiblingsOf(peer.id);
   return report;
 }
 
@@ -342,7 +350,11 @@ Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncRepo
   uint64_t own_version = 0;
   bool sender_waits = false, hides_successor = false;
   for (const InSyncRecord& record : report.records) {
-    if (record.node == sender.id) peer.incarnation = record.incarnation;
+    if (record.node == sender.id) {
+      peer.incarnation = record.incarnation;
+      peer.siblings = report.siblings;
+      peer.siblings_version = record.version;
+    }
     if (record.node == view_.me().id) {
       own_version = record.version;
     } else if (!Keeps(record)) {
@@ -497,7 +509,8 @@ Decisions InSync::OnRestart(LoadedFiles& files) {
 // The predecessor may have restarted and skipped ahead (restart.h) without this node. It cannot have committed a write
 // since, but it may lack the last writes that this node had at its promotion, and clients may have read those.
 ReplicationOffset InSync::ComparableOffset(const NodeView& node) const {
-  const bool is_inherited = std::ranges::count(inherited_, node.id) != 0 && MembershipOf(node) == Membership::kOutside;
+  const bool is_of_predecessor = std::ranges::count(inherited_, node.id) != 0 || history_.IsSibling(node.id);
+  const bool is_inherited = is_of_predecessor && MembershipOf(node) == Membership::kOutside;
   const bool has_skipped = is_inherited && promoted_at_ && node.copy.offset - *promoted_at_ > kOffsetsSkipped / 2;
   return has_skipped ? *promoted_at_ - 1 : node.copy.offset;
 }
@@ -510,10 +523,12 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   std::vector<NodeId> required = set_.Required();
   required.insert(required.end(), inherited_.begin(), inherited_.end());
   resumes_at_ = files.offset.value_or(0);
+  if (resumes_at_ > promoted_at_) history_.ForgetSiblings();  // they lack what this node has changed since
   if (view_.options.in_sync.target == 0) return out;
   const NodeView *best = nullptr, *missing = nullptr;
   const auto worth = [this](const NodeView& node) {
-    const bool has_all = MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent;
+    const bool has_all =
+        node.id != admitted_ && MembershipOf(node) == Membership::kMember && node.copy.state == CopyState::kCurrent;
     return std::tuple(has_all, has_all && !node.is(kNoFailover), ComparableOffset(node));
   };
   for (const NodeId& id : required) {
@@ -538,6 +553,7 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   } else if (files.offset) {
     CompareWithOutsiders(files, /*has_members=*/!required.empty(), comparison);
   }
+  if (comparison.longer != nullptr && comparison.longer->id != admitted_) RevokeAdmission();
   comparison.answer_expected |= missing != nullptr;
   const NodeView* awaited = missing != nullptr ? missing : comparison.longer;
   if (awaited != nullptr && awaited->is(kPfail | kFail))
@@ -571,6 +587,15 @@ void InSync::CompareWithOutsiders(const LoadedFiles& files, bool has_members, Co
   }
 }
 
+// A longer copy has turned up during the election. By rule 3, the replica that was asked first can no longer win.
+void InSync::RevokeAdmission() {
+  InSyncMembers members = set_.Published();
+  const auto member = members.find(std::exchange(admitted_, {}));
+  if (member == members.end()) return;
+  member->second = kLeavingMember;
+  set_ = InSyncSet(members);
+}
+
 void InSync::OnResumed(ReplicationOffset offset, Decisions& out) {
   resumes_at_.reset();
   if (!own()->on || !own()->is_primary()) return;
@@ -592,6 +617,7 @@ Decisions InSync::BeforeAskingToTakeOver(const NodeView& replica) {
   InSyncMembers members = set_.Published();
   AddInherited(members);
   const bool was_outside = !members.contains(replica.id);
+  if (was_outside || members[replica.id] != peers_[replica.id].incarnation) admitted_ = replica.id;
   members[replica.id] = peers_[replica.id].incarnation;
   set_ = InSyncSet(members);
   if (!was_outside) return {};

@@ -123,6 +123,9 @@ class InSync {
     // The version of this node's record that the peer has stored, and the peer's current epoch when it reported that.
     uint64_t version = 0;
     Epoch epoch = 0;
+    // InSyncReport::siblings, and the version of the peer's record that came with them.
+    std::vector<NodeId> siblings;
+    uint64_t siblings_version = 0;
   };
 
   const InSyncRecord* own() const;
@@ -132,6 +135,7 @@ class InSync {
   ReplicationOffset ComparableOffset(const NodeView& node) const;
   void CompareWithOutsiders(const LoadedFiles& files, bool has_members, CopyComparison& comparison) const;
   void OnResumed(ReplicationOffset offset, Decisions& out);
+  void RevokeAdmission();
   bool IsLongerThanDamagedMembers(const NodeView& replica, const InSyncRecord& primary) const;
   void Publish(InSyncRecord record, Decisions& out);
   bool HasStored(const NodeView& node) const;
@@ -160,6 +164,7 @@ class InSync {
   std::vector<NodeId> inherited_;                  // see rule 4
   std::optional<ReplicationOffset> promoted_at_;   // the offset of this node's data when it inherited them
   std::optional<ReplicationOffset> restarted_at_;  // until the comparison has ended
+  NodeId admitted_;                                // a member only because this primary has asked it to take over
   NodeId followed_;                                // by this incarnation
   bool term_recorded_ = false;                     // since the promotion or the restart
   bool set_recorded_ = false;                      // the present version, and every change in it has taken effect

@@ -186,6 +186,43 @@ TEST(SyncScenario, AReplicaOutsideTheSetWinsIfEveryInSyncCopyHasLostData) {
     });
 }
 
+TEST(SyncScenario, AReplicaThatMissedAFailoverCountsUntilTheFirstWrite) {
+  for (const bool has_written : {false, true})
+    RunInGroup(2, {.target = 1, .min = 1}, [&](World& w) {
+      w.mutable_config().log_sync = 0;
+      w.Run(20 * kNodeTimeoutMs);
+      const int member = InSyncReplica(w), outsider = 3 - member;
+      w.Crash(outsider, World::Death::kProcess);
+      w.Crash(member, World::Death::kPower);
+      KillWithData(w, 0);
+      w.mutable_config().log_sync = 1;
+      for (const int n : {0, member}) w.Restart(n);
+      ASSERT_TRUE(AwaitPromotion(w, member));
+      w.Run(has_written ? 2 * kNodeTimeoutMs : 10);
+      ASSERT_EQ(w.core(member).in_sync().may_write, has_written);
+      ASSERT_GT(w.server(outsider).offset(), w.server(member).offset());
+      for (const int n : {0, member}) w.Crash(n, World::Death::kProcess);
+      for (const int n : {0, member, outsider}) w.Restart(n);
+      EXPECT_EQ(AwaitPromotion(w, outsider), !has_written);
+    });
+}
+
+TEST(SyncScenario, ALongerCopyThatReturnsDuringTheElectionWins) {
+  RunInGroup(2, {.target = 1, .min = 1}, [](World& w) {
+    w.mutable_config().log_sync = 0;
+    w.Run(4 * kNodeTimeoutMs);
+    const int member = InSyncReplica(w), outsider = 3 - member;
+    w.Crash(outsider, World::Death::kProcess);
+    w.Crash(member, World::Death::kPower);
+    KillWithData(w, 0);
+    for (const int n : {0, member}) w.Restart(n);
+    ASSERT_TRUE(Await(w, [&] { return w.core(member).in_sync().electable; }));
+    for (const int n : {0, outsider}) w.DelayNetwork(member, n, kNodeTimeoutMs, 0);
+    w.Restart(outsider);
+    EXPECT_TRUE(AwaitPromotion(w, outsider));
+  });
+}
+
 TEST(SyncScenario, AReplicaWinsThatItsNewPrimaryHasNotSeenFollowing) {
   for (const bool restarts_too : {false, true})
     RunInGroup(2, {.target = 1, .min = 0}, [&](World& w) {
