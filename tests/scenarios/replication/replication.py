@@ -309,6 +309,7 @@ def test_waitaof_counts_the_base_of_a_full_synchronisation(options):
     primary = Server(options.server, appendonly="yes", repl_diskless_sync_delay=0).start()
     replica = replica_of(options.server, primary.port, appendonly="yes", appendfsync="no")
     eventually(lambda: link_is_up(replica), 60, "link up")
+    eventually(lambda: "AOF rewrite finished" in replica.log(), 60, "the base is written, so it cannot include the next write")
     with primary.client(timeout_s=90) as client:
         equal(client("WAITAOF", 1, 1, 60000), [1, 1], "what the first one brought")
         client.ok("SET", "a", 1)
