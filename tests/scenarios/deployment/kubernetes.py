@@ -202,7 +202,7 @@ def test_pods_with_users_of_their_own(options):
     """`default` is off, nodes and probes have the rights that the manual gives them; a drain takes one pod at a time."""
     folder = shutil.copytree(FOLDER, os.path.join(temporary_directory(), "kubernetes"))
     with open(os.path.join(ROOT, "docs/guides/users.md")) as manual, open(os.path.join(folder, "tessera.conf"), "a") as configuration:
-        users = re.findall(r"^ *(user (?:default|admin|node) .*\n)", manual.read(), re.M)
+        users = dict.fromkeys(re.findall(r"^ *(user (?:default|admin|node) .*\n)", manual.read(), re.M))  # it lists them twice
         password = re.search(r"user node .*>(\S+)", "".join(users))[1]
         configuration.writelines(re.sub(r">(\S+)", lambda word: "#" + sha256(word[1].encode()).hexdigest(), line) for line in users)
     with Pods() as pods:
