@@ -36,6 +36,7 @@ tessera_test(store LIBS server_store)
 tessera_test(config LIBS server_config)
 tessera_test(acl LIBS server_acl)
 tessera_test(server LIBS server_parts)
+tessera_test(tools LIBS server_tools)
 tessera_test(processor)
 target_compile_options(processor_tests PRIVATE -ffp-contract=off)  # as for server_vectors
 tessera_test(vectors LIBS server_vectors)

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <limits>
 #include <utility>
 
@@ -18,41 +17,22 @@ constexpr ReplicationOffset kOpenEnd = std::numeric_limits<ReplicationOffset>::m
 bool SharedHistory::OnFollows(const NodeId& replica) { return std::exchange(ends_[replica], kOpenEnd) != kOpenEnd; }
 
 void SharedHistory::PartAt(const NodeId& replica, ReplicationOffset offset) {
-  if (const auto found = ends_.find(replica); found != ends_.end()) found->second = std::min(found->second, offset);
-}
-
-void SharedHistory::Erase(const NodeId& replica) {
-  ends_.erase(replica);
-  siblings_.erase(replica);
+  if (EndFor(replica) > offset) ends_[replica] = offset;
 }
 
 ReplicationOffset SharedHistory::EndFor(const NodeId& replica) const {
-  if (IsSibling(replica)) return kOpenEnd;
   const auto found = ends_.find(replica);
   return found != ends_.end() ? found->second : 0;
-}
-
-std::vector<NodeId> SharedHistory::SiblingsOf(const NodeId& replica) const {
-  std::vector<NodeId> siblings;
-  for (const auto& [id, end] : ends_)
-    if (end == kOpenEnd) siblings.push_back(id);
-  const bool is_one_of_them = std::erase(siblings, replica) != 0;
-  return is_one_of_them ? siblings : std::vector<NodeId>();
 }
 
 void SharedHistory::AppendVariables(std::string& text) const {
   for (const auto& [id, end] : ends_)
     text += fmt::format(" sharedHistory {}={}", id.view(), end == kOpenEnd ? "all" : std::to_string(end));
-  for (const NodeId& id : siblings_) text += " historySibling " + id.str();
   if (branched_at_) text += fmt::format(" historyIncarnation {}", *branched_at_);
 }
 
 bool SharedHistory::ParseVariable(std::string_view name, std::string_view value) {
   if (name == "historyIncarnation") return ParseNumber(value, branched_at_.emplace());
-  if (name == "historySibling") {
-    if (!NodeId::IsValid(value)) return false;
-    siblings_.emplace(value);
-  }
   if (name != "sharedHistory") return true;
   const std::string_view id = value.substr(0, value.find('='));
   if (!NodeId::IsValid(id) || id.size() == value.size()) return false;

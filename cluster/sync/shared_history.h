@@ -9,11 +9,8 @@
 
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 #include "cluster/base/types.h"
 
@@ -26,13 +23,7 @@ class SharedHistory {
   bool OnFollows(const NodeId& replica);
   // The primary goes on from `offset`, and the replica may have other writes after that.
   void PartAt(const NodeId& replica, ReplicationOffset offset);
-  // The replica has followed the predecessor's history, like this node. All that it has counts, until this node
-  // accepts writes or gets a member.
-  void AddSibling(const NodeId& replica) { siblings_.insert(replica); }
-  bool IsSibling(const NodeId& replica) const { return siblings_.contains(replica); }
-  // Returns whether there were any.
-  bool ForgetSiblings() { return !std::exchange(siblings_, {}).empty(); }
-  void Erase(const NodeId& replica);
+  void Erase(const NodeId& replica) { ends_.erase(replica); }
   // This incarnation of the primary begins to write, after a promotion or a restart. It must be saved before a commit.
   void BranchAt(uint64_t incarnation) { branched_at_ = incarnation; }
 
@@ -40,8 +31,6 @@ class SharedHistory {
   bool Includes(uint64_t incarnation) const { return branched_at_ && incarnation >= *branched_at_; }
   // 0 for a replica of which nothing is known.
   ReplicationOffset EndFor(const NodeId& replica) const;
-  // The other replicas that have nothing but this primary's history, if that is true of `replica` too.
-  std::vector<NodeId> SiblingsOf(const NodeId& replica) const;
 
   // nodes.conf
   void AppendVariables(std::string& text) const;
@@ -49,7 +38,6 @@ class SharedHistory {
 
  private:
   std::map<NodeId, ReplicationOffset> ends_;
-  std::set<NodeId> siblings_;
   std::optional<uint64_t> branched_at_;
 };
 

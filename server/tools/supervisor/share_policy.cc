@@ -5,8 +5,11 @@
 namespace tessera::tools::supervisor {
 namespace {
 
-double KeptBy(const NodeLoad& node) {
-  return node.fills_any_share ? std::min(node.used, node.by_slots) + node.gaps : node.used + node.gaps;
+// The usage of a node that evicts follows its share. If the share followed the usage too, both would keep falling.
+double KeptBy(const NodeLoad& node, double all_by_slots, double sum) {
+  if (!node.fills_any_share) return node.used + node.gaps;
+  const double by_slots = node.by_slots / std::max(all_by_slots, 1.0);  // surplus replicas still hold their data
+  return std::min(by_slots + node.gaps, by_slots * sum);
 }
 
 double WeightOf(const NodeLoad& node) { return node.lacks_slots ? 8 : 1; }
@@ -14,9 +17,10 @@ double WeightOf(const NodeLoad& node) { return node.lacks_slots ? 8 : 1; }
 }  // namespace
 
 std::vector<double> DivideMemory(std::span<const NodeLoad> nodes, double sum) {
-  double kept = 0, weights = 0;
+  double all_by_slots = 0, kept = 0, weights = 0;
+  for (const NodeLoad& node : nodes) all_by_slots += node.by_slots;
   for (const NodeLoad& node : nodes) {
-    kept += KeptBy(node);
+    kept += KeptBy(node, all_by_slots, sum);
     weights += WeightOf(node);
   }
   // Without any free memory, no slot could move.
@@ -24,7 +28,8 @@ std::vector<double> DivideMemory(std::span<const NodeLoad> nodes, double sum) {
   const double free = std::max(sum - kept, kFreeMin), scale = kept > sum - free ? (sum - free) / kept : 1;
   std::vector<double> shares;
   shares.reserve(nodes.size());
-  for (const NodeLoad& node : nodes) shares.push_back(KeptBy(node) * scale + free * WeightOf(node) / weights);
+  for (const NodeLoad& node : nodes)
+    shares.push_back(KeptBy(node, all_by_slots, sum) * scale + free * WeightOf(node) / weights);
   return shares;
 }
 

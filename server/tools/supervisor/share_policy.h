@@ -1,7 +1,8 @@
 // Divides the memory among the nodes while slots move. A pure function.
 //
 // A node keeps what it uses, so no key is evicted for the change. Most of the rest goes to the nodes that still lack
-// slots. The shares thus follow the data, and their sum stays the same.
+// slots. The shares thus follow the data, and their sum stays the same. A node that would fill any share gets one in
+// proportion to its slots.
 #pragma once
 
 #include <span>
