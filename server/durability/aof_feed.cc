@@ -101,7 +101,7 @@ void AofFeed::DropFiles() {
   sync_thread_.Run([files = std::array{std::move(previous_), std::move(increment_), std::move(next_)}] {}, {});
   ++generation_;
   switch_ = Switch::kNone;
-  syncing_ = sync_broken_ = wants_checksum_ = false;
+  syncing_ = sync_broken_ = wants_checksum_ = refuses_bytes_ = false;
   sync_wait_.Reset();
   Empty(buffer_, 0);
   written_ = fed_;
@@ -128,7 +128,7 @@ bool AofFeed::Write(Caller caller) {
   if (writing_) return false;
   if (increment_ == nullptr || !has_work()) return true;
   const int64_t now_ms = loop_.now().mono_ms();
-  if (!last_write_ok() && now_ms - last_try_ms_ < kAofRetryMs) return false;
+  if (refuses_bytes_ && now_ms - last_try_ms_ < kAofRetryMs) return false;
   last_try_ms_ = now_ms;
   bool switched = false;
   do {
@@ -168,7 +168,8 @@ void AofFeed::EndWrite() {
     buffer_.insert(0, attempt_.bytes);
     written_ = fed_ - buffer_.size();
     file_bytes_ = increment->bytes();
-    if (!attempt_.status.ok()) {
+    refuses_bytes_ = !attempt_.status.ok();
+    if (refuses_bytes_) {
       if (last_write_ok())
         log::Warning(
             "Cannot write to the append-only file: {}. Writes are refused until this succeeds; retrying every second.",

@@ -95,6 +95,9 @@ class AofFeed {
   bool holds_replies_for_syncs() const { return always_ && !disk_failing_ && !timed_out_; }
   bool delays_writes() const { return delays_writes_; }
   bool timed_out() const { return timed_out_; }
+  // Unlike last_write_ok(), this does not wait for the new base of a broken log.
+  bool refuses_bytes() const { return refuses_bytes_; }
+  bool is_stalled() const { return awaits_write() || refuses_bytes_; }
   // How long the running write, or with appendfsync always the running sync, has taken so far.
   int64_t blocked_ms() const { return std::max(write_wait_.waited_ms(), always_ ? sync_wait_.waited_ms() : 0); }
   int64_t sync_wait_ms() const { return sync_wait_.waited_ms(); }
@@ -164,7 +167,7 @@ class AofFeed {
   bool wants_checksum_ = false;
   Attempt attempt_;
   size_t attempt_capacity_ = std::string().capacity();  // of its bytes, which the loop may not always touch
-  bool writing_ = false;
+  bool writing_ = false, refuses_bytes_ = false;
   std::function<void(const persistence::Status&)> after_write_;  // finishes a file that was closed during the attempt
   int64_t last_try_ms_ = 0;
 

@@ -29,8 +29,6 @@ constexpr int64_t kRetryAfterFailedRewriteS = 5;
 constexpr int64_t kMarkEveryMs = 10;
 constexpr int64_t kRemindMs = 10'000;
 constexpr int64_t kLookMs = 1000;
-// What a disk that refuses may leave in memory: a replica goes on applying what its primary sends.
-constexpr size_t kUnwrittenBytesMax = 64 << 20;
 constexpr int64_t kHungWriteMs = 1000;
 
 using RewriteFiles = persistence::Result<persistence::AofLog::Rewrite>;
@@ -196,19 +194,26 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
   }
   if (feed_.sync_broken() && (!rewriting() || is_starting_rewrite())) return Abandon(feed_.failure());
   const bool hangs = feed_.blocked_ms() >= kHungWriteMs;
-  if (feed_.last_write_ok() && !hangs) return;
+  if (!feed_.refuses_bytes() && !hangs) return;
   if (server_state_.is_replica() && !hangs && now_ms - reminded_ms_ > kRemindMs) {
     reminded_ms_ = now_ms;
     log::Warning("Replica is applying commands it was unable to write to disk: {}", feed_.last_error());
   }
   // A primary delays its writes while one hangs, so its buffer does not grow.
-  if (feed_.buffered() <= kUnwrittenBytesMax || (feed_.last_write_ok() && !server_state_.is_replica())) return;
+  if (feed_.buffered() <= UnwrittenBytesMax() || (feed_.last_write_ok() && !server_state_.is_replica())) return;
   log::Warning(
       "Discarding {} bytes that could not be written to the append-only file. The file is left as it is, and will be "
       "replaced by a complete new one when the disk recovers.",
       feed_.buffered());
   Abandon(feed_.last_write_ok() ? persistence::Status::FromErrno(ETIMEDOUT, "write", config_.appenddirname)
                                 : feed_.failure());
+}
+
+// What a slow or failing disk may leave in memory. While the buffer grows, it needs up to three times its size.
+size_t AppendOnlyFile::UnwrittenBytesMax() const {
+  constexpr size_t kMin = 2 << 20, kMax = 64 << 20;
+  if (!server_state_.is_replica() || config_.memory_limit == 0) return kMax;
+  return std::clamp<size_t>(config_.memory_limit / 32, kMin, kMax);
 }
 
 uint64_t AppendOnlyFile::total_bytes() const {

@@ -60,7 +60,8 @@ class AppendOnlyFile final : private StreamSink {
   // Automatically, or because the log has no complete base. Every 100 ms, while the dataset is complete.
   void RewriteIfDue();
   void SyncPolicyChanged() { feed_.PolicyChanged(); }
-  // Gathered and not written yet.
+  // The buffer stays full until the disk takes it, or WatchAndSync discards it.
+  bool IsBufferFull() const { return feed_.is_stalled() && feed_.buffered() > UnwrittenBytesMax(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
   const AofFeed& feed() const { return feed_; }
@@ -133,6 +134,7 @@ class AppendOnlyFile final : private StreamSink {
   void OnLocal(std::string_view bytes) override;
   void OnNewBeginning() override;
   void LogTime();
+  size_t UnwrittenBytesMax() const;
 
   void Attach(persistence::AofIncrement increment);
   void Detach();

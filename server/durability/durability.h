@@ -87,6 +87,8 @@ class Durability {
   std::string AofWriteRefusal() const { return aof_.WriteRefusal(); }
   // A slow disk makes writes wait before they execute (Obstacle::Reason::kDisk).
   bool delays_writes() const { return aof_.feed().delays_writes(); }
+  // A replica's stream waits only for this, so that a slow disk rarely delays its confirmations.
+  bool IsAofBufferFull() const { return aof_.IsBufferFull(); }
   bool holds_replies_for_syncs() const { return aof_.feed().holds_replies_for_syncs(); }
   DiskState disk_state() const;
   DiskWatch& disk_watch() { return disk_watch_; }

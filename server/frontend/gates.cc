@@ -398,6 +398,9 @@ bool Gates::MustWait(const Session& session, const CommandRow& row, Argv argv, i
 }
 
 bool Gates::HoldImportBack(Session& source, int64_t now_us) {
+  // After the snapshot, a wait could outlast the source's pause of writes.
+  if (services_.durability.delays_writes() && services_.cluster->imports().SendsSnapshot(source))
+    return services_.clients.held().Hold(source, {Obstacle::Reason::kDisk}, now_us);
   if (services_.buffers.delays_writes())
     return services_.clients.held().Hold(source, {Obstacle::Reason::kMemory}, now_us);
   const bool is_paused = services_.clients.writes_paused(now_us / 1000);

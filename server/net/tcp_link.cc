@@ -343,8 +343,8 @@ OpenSocket TcpLink::Release() {
 }
 
 void TcpLink::PauseReading(bool paused) {
-  impl_->paused = paused;
-  if (!paused) impl_->WaitReadable();
+  // A link that was not paused may be yielding to the others.
+  if (std::exchange(impl_->paused, paused) && !paused) impl_->WaitReadable();
 }
 
 std::string TcpLink::TakeUnread() {

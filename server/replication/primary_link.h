@@ -199,7 +199,7 @@ class PrimaryLink {
   Face face_{*this};
   std::unique_ptr<Session> session_;  // while online, and after that while commands wait
   std::string unapplied_;
-  bool held_back_ = false;     // by CLIENT PAUSE or tiering-dir
+  bool held_back_ = false;     // by CLIENT PAUSE, tiering-dir or the AOF
   bool lacks_values_ = false;  // of the first waiting command: tiering-dir has failed
   bool ignores_pause_ = false;
   protocol::RequestParser parser_;

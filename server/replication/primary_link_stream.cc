@@ -20,7 +20,7 @@
 namespace tessera {
 namespace {
 
-// The link stops reading when so much of the stream waits for tiering-dir.
+// The link stops reading when so much of the stream waits for a disk.
 constexpr size_t kWaitingBytesMax = 1 << 20;
 
 // Nothing is saved, so that the files keep a state from before the datasets began to differ.
@@ -123,6 +123,7 @@ void PrimaryLink::ReadStream() {
   if (held_back_) return;
   const ValueWaits* waits = services_.value_waits;
   held_back_ = waits != nullptr && (waits->IsWaiting(*session_) || loop_.now().mono_ms() < next_read_ms_);
+  held_back_ |= !ignores_pause_ && services_.durability.IsAofBufferFull();
   if (held_back_) return LimitWaitingBytes();
   services_.dispatcher.CatchUp(loop_.now().mono_us);
   size_t used = 0;
@@ -157,7 +158,7 @@ void PrimaryLink::ReadStream() {
   }
   Consume(unapplied_, used);
   ignores_pause_ &= held_back_;
-  if (waits != nullptr) LimitWaitingBytes();
+  LimitWaitingBytes();
   if (!online() && !held_back_) EndStream();
 }
 

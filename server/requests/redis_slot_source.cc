@@ -94,6 +94,7 @@ void RedisSlotSource::Execute(Channel& channel) {
   if (result.is_malformed) return Fail(buffers_.requests.protocol_error);
   channel.executed += result.used;
   channel.input.erase(0, result.used);
+  if (!ended_ && &channel == &snapshot_) channel.link->PauseReading(session_.is_blocked() && !channel.input.empty());
 }
 
 void RedisSlotSource::Resume() {

@@ -9,6 +9,7 @@ import pytest
 from support import http
 from support.cluster import node_id, nodes_seen_by
 from support.in_sync import held_back, wait_for_in_sync
+from support.memory_group import MemoryGroup
 from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
 from support.ports import free_port
 from support.process import Server
@@ -344,6 +345,47 @@ def test_a_replica_that_starts_during_a_save_continues_its_stream(options, disks
     eventually(lambda: disks.slow_down(replica, sync_s=0.3) is None, 60, ignore=(FileNotFoundError,), interval_s=0.001)
     wait_for_in_sync(primary, [replica])
     equal(primary.info("stats")["sync_full"], "1")
+
+
+@pytest.mark.extended
+def test_a_replica_with_a_hung_aof_stays_within_its_container(options, disks):
+    group = MemoryGroup(64 << 20)
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    replica = Server(options.server, prefix=group.prefix() + disks.prefix, appendonly="yes", replicaof=[primary.host, primary.port]).start()
+    eventually(lambda: "AOF rewrite finished" in replica.log(), 60)
+    disks.slow_down(replica, write_s=HUNG)
+
+    def flood(last):
+        with primary.client(timeout_s=60) as client:
+            client.pipeline((["SET", "key", b"x" * 20_000] for _ in range(5000)), window=20)
+            client.ok("SET", "key", last)
+        eventually(lambda: group.kills() or replica.call("GET", "key") == last, 60, "the replica goes on")
+        equal(group.kills(), 0)
+
+    flood(b"first")
+    # The new base takes a while, and the writes go on.
+    replica.call("CONFIG", "SET", "rdb-key-save-delay", 3_000_000)
+    disks.heal(replica)
+    flood(b"last")
+    eventually(lambda: replica.info("persistence")["aof_last_write_status"] == "ok", 60, "the AOF is complete again")
+    primary.kill()
+    replica.kill()
+    equal(replica.start().call("GET", "key"), b"last")
+
+
+@pytest.mark.extended
+def test_an_import_waits_for_a_hung_aof(options, disks):
+    cluster = Shards(options.server, prefix=disks.prefix, node_timeout_ms=60_000, appendonly="yes", maxmemory="1gb")
+    with cluster.source.client(timeout_s=60) as client:
+        client.pipeline((["SET", f"{{b}}{number}", random.randbytes(20_000)] for number in range(2000)), window=20)
+    disks.slow_down(cluster.target, write_s=HUNG)
+    cluster.begin_move()
+    wait_for_call(disks, cluster.target)
+    time.sleep(2)  # the whole slot could arrive meanwhile
+    assert int(cluster.target.info("memory")["used_memory"]) < 30 << 20
+    disks.heal(cluster.target)
+    equal(ended_migration(cluster.source), ("success", ""))
+    equal(cluster.target.call("DBSIZE"), 2000)
 
 
 def test_an_import_succeeds_only_when_its_claim_is_saved(options, disks):
