@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "cluster/base/history.h"
 #include "cluster/base/types.h"
 
 namespace tessera::cluster {
@@ -60,6 +61,7 @@ struct ReplicationStatus {
   // not saved yet (saving/held_effects.h).
   Millis withheld_ms = 0;
   bool cannot_follow = false;  // as replica: it cannot apply what its primary sends
+  HistoryFork history = {};    // the replication ID and the second one, without an epoch
 };
 // The replica named by AskToTakeOver did not do as it was asked.
 struct TakeOverRefused {

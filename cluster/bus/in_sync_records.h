@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cluster/base/history.h"
 #include "cluster/base/types.h"
 
 namespace tessera::cluster {
@@ -63,9 +64,7 @@ struct InSyncReport {
   std::vector<InSyncRecord> records;
   // Only to the sender's primary: the incarnation of that primary from which the sender last received data.
   std::optional<uint64_t> followed;
-  // Only from a primary that has restarted and not resumed: the other replicas that share its history with the
-  // receiver.
-  std::vector<NodeId> siblings = {};
+  std::optional<LineageReport> lineage = {};  // only within a shard
 };
 
 class InSyncRecords {

@@ -24,7 +24,8 @@
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
 //      type 0x7411 followed   incarnation u64; it comes after the in-sync extension, and belongs to it
-//      type 0x7412 siblings   node IDs; likewise
+//      type 0x7413 lineage    history u64, offset u64, best guess u64, forks; likewise
+//                             fork := epoch u64, offset u64, history u64, parent u64
 //      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms)
 //      type 0x7421 placement  zone u64, host u64
 #include "cluster/bus/message_extensions.h"
@@ -56,7 +57,7 @@ enum ExtensionType : uint16_t {
   kSettingsReport = 0x7406,
   kInSyncReport = 0x7410,
   kFollowedIncarnation = 0x7411,
-  kSiblings = 0x7412,
+  kLineage = 0x7413,
   kFailoverOptions = 0x7420,
   kPlacement = 0x7421,
 };
@@ -157,6 +158,24 @@ bool IsAddress(int family, const std::string& text) {
   return inet_pton(family, text.c_str(), buffer) == 1;
 }
 
+void WriteLineageReport(FieldWriter& w, const LineageReport& report) {
+  w.U32(static_cast<uint32_t>(kExtensionHeaderSize + 24 + 32 * report.forks.size()));
+  w.U16(kLineage);
+  w.U16(0);
+  w.U64(report.copy.id);
+  w.U64(static_cast<uint64_t>(report.copy.offset));
+  w.U64(report.is_best_guess ? 1 : 0);
+  for (const HistoryFork& fork : report.forks)
+    for (const uint64_t field : {fork.epoch, static_cast<uint64_t>(fork.offset), fork.id, fork.parent}) w.U64(field);
+}
+
+LineageReport ReadLineageReport(FieldReader& r) {
+  LineageReport report = {{r.U64(), static_cast<ReplicationOffset>(r.U64())}, r.U64() != 0, {}};
+  while (r.left() > 0 && r.error().empty() && report.forks.size() < LineageReport::kForksMax)
+    report.forks.push_back({r.U64(), static_cast<ReplicationOffset>(r.U64()), r.U64(), r.U64()});
+  return report;
+}
+
 void WriteInSyncReport(FieldWriter& w, const InSyncReport& report) {
   std::string text;
   for (const InSyncRecord& record : report.records) text += record.Text() + ' ';
@@ -167,12 +186,7 @@ void WriteInSyncReport(FieldWriter& w, const InSyncReport& report) {
   w.U64(report.digest);
   w.U64(report.complete ? 1 : 0);
   w.Padded(text, padded);
-  if (!report.siblings.empty()) {
-    w.U32(static_cast<uint32_t>(kExtensionHeaderSize + report.siblings.size() * NodeId::kLength));
-    w.U16(kSiblings);
-    w.U16(0);
-    for (const NodeId& id : report.siblings) w.Id(id);
-  }
+  if (report.lineage) WriteLineageReport(w, *report.lineage);
   if (!report.followed) return;
   w.U32(kExtensionHeaderSize + 8);
   w.U16(kFollowedIncarnation);
@@ -250,7 +264,7 @@ size_t CountExtensions(const Extensions& e) {
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
          (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0) + (e.zone ? 1 : 0) + (e.failover ? 1 : 0) +
          (e.placement ? 1 : 0) + (e.in_sync && e.in_sync->followed ? 1 : 0) +
-         (e.in_sync && !e.in_sync->siblings.empty() ? 1 : 0);
+         (e.in_sync && e.in_sync->lineage ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -303,8 +317,8 @@ void ReadExtension(FieldReader& message, Extensions& e) {
     case kFollowedIncarnation:
       if (e.in_sync) e.in_sync->followed = payload.U64();
       break;
-    case kSiblings:
-      while (e.in_sync && payload.left() > 0 && payload.error().empty()) e.in_sync->siblings.push_back(payload.Id());
+    case kLineage:
+      if (e.in_sync) e.in_sync->lineage = ReadLineageReport(payload);
       break;
     case kChallenge:
       e.challenge = payload.Raw(kNonceBytes);

@@ -116,6 +116,8 @@ Note Election::Describe(Obstacle obstacle) const {
           "Not standing for election: another replica may have a better copy. If that replica is gone for good, remove "
           "it {}",
           in_group ? "from failover-group-members" : "with CLUSTER FORGET");
+    case Obstacle::kLongerCopy:
+      return Notice("Not standing for election yet: another replica has a longer copy, and the primary may choose it");
     case Obstacle::kNotInSync:
       return refuse("this node is not in the in-sync set, or has restarted since it was admitted");
     case Obstacle::kWaitingDelay:
@@ -221,6 +223,8 @@ Decisions Election::Advance() {
   if (view_.options.in_group() && !Votes(view_.me()) && !manual) return {};  // it is no member
   // The restarted primary has changed its choice. Further requests would only take votes from the other replica.
   if (manual_.primary_restarted() && in_sync_.MembershipOf(view_.me()) == InSync::Membership::kOutside) return {};
+  if ((!manual || manual_.primary_restarted()) && in_sync_.longer_copies().AwaitsBetterChoice())
+    return Report(Obstacle::kLongerCopy);
   // Not even an operator can promote half a dataset. The loading goes on although the primary has failed.
   if (view_.replication.dataset == Dataset::kLoading) {
     Cancel();

@@ -63,6 +63,7 @@ class Election {
     kBehind,
     kDiskFails,
     kBetterCopy,
+    kLongerCopy,
     kNotInSync,
     kWaitingDelay,
     kWaitingRival,

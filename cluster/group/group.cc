@@ -261,6 +261,16 @@ bool Group::HasGroupData(const NodeView& node) const {
   return (IsReplica(node) || in_sync_.IsOutdated(node)) && node.copy.state != CopyState::kForeign;
 }
 
+// A node that has missed several failovers can look caught up, although others have all its writes and more.
+const NodeView* Group::LongestMemberContaining(const NodeView& copy) const {
+  const NodeView* longest = &copy;
+  for (const auto& [id, node] : view_.nodes.by_id()) {
+    const bool is_longer = !NameOf(id).empty() && node.copy.offset > longest->copy.offset;
+    if (is_longer && HasGroupData(node) && in_sync_.longer_copies().Extends(node, copy)) longest = &node;
+  }
+  return longest;
+}
+
 Decisions Group::FoundIfBest() {
   if (const std::string* missing = FirstMissing())
     return IsPrimary(view_.me()) ? Wait(fmt::format("member {} does not answer", *missing)) : Decisions();
@@ -305,6 +315,7 @@ Decisions Group::FoundIfBest() {
     if (best == nullptr || worth(node) > worth(*best)) best = &node;
   }
   if (best == nullptr) return Wait("all members are witnesses");
+  best = LongestMemberContaining(*best);
   if (with_own_keys > 1 && !HasGroupData(*best))
     return Wait("several members hold keys of their own. Empty all but one, or start them once with replicaof");
   const auto has_data = [this](const NodeView* node) { return HasGroupData(*node) && IsReachable(*node); };

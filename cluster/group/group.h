@@ -78,6 +78,7 @@ class Group {
   std::optional<VoterChange> WantedWithoutMajority() const;
   Decisions Follow(const NodeView& primary);
   bool HasGroupData(const NodeView& node) const;
+  const NodeView* LongestMemberContaining(const NodeView& copy) const;
   Decisions FoundIfBest();
   Decisions Wait(std::string reason);
   std::vector<ReplicaProgress> Successors(const NodeView& primary, const NodeId& only) const;

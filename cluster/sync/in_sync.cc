@@ -105,10 +105,6 @@ void InSync::Inherit(const NodeId& predecessor) {
     history_.OnFollows(node->id);
     history_.PartAt(node->id, view_.replication.data_offset);
   }
-  // A predecessor that has resumed since has a newer record, and its history may have parted from theirs.
-  if (const auto peer = peers_.find(predecessor);
-      peer != peers_.end() && peer->second.siblings_version == record->version)
-    for (const NodeId& id : peer->second.siblings) history_.AddSibling(id);
 }
 
 // If this primary fails before its first write, its successor must know the inherited copies.
@@ -125,7 +121,7 @@ void InSync::Publish(InSyncRecord record, Decisions& out) {
 }
 
 Decisions InSync::Advance(Candidacy candidacy) {
-  Decisions out;
+  Decisions out = longer_copies_.WatchOwnHistory();
   if (InSyncRecord wanted = WantedRecord(candidacy, out); own() == nullptr || wanted != *own())
     Publish(std::move(wanted), out);
   if (own()->is_primary() && AwaitsVoters() && IsRecorded()) ActOnRecordedSet(out);
@@ -138,9 +134,6 @@ Decisions InSync::RefreshState() {
   Decisions out;
   if (!view_.loading && !view_.restart && std::exchange(restarted_at_, std::nullopt)) out.Add(decide::Save::kDurably);
   if (resumes_at_ && !view_.loading && !view_.restart) OnResumed(*resumes_at_, out);
-  // The recovery of transactions commits even with too few members. A new version makes commits wait for the save.
-  const bool commits_with_members = state_.may_commit && !state_.required.empty();
-  if ((state_.may_write || commits_with_members) && history_.ForgetSiblings()) Publish(*own(), out);
   // From the first write on, the predecessor's copy belongs to another history.
   if (state_.may_write && !inherited_.empty()) {
     inherited_.clear();
@@ -290,6 +283,7 @@ void InSync::DropRecordsOfForgottenNodes(Decisions& out) {
     records_.Erase(id);
     peers_.erase(id);
     history_.Erase(id);
+    longer_copies_.Forget(id);
     out.Add(decide::Save::kSoon);
   }
 }
@@ -337,12 +331,13 @@ std::optional<InSyncReport> InSync::ReportFor(const NodeView& peer) const {
   for (const auto& [id, record] : records_.all())
     if (report.complete || id == view_.me().id) report.records.push_back(record);
   if (peer.id == view_.me().primary && peer.id == followed_) report.followed = followed_history_.incarnation();
-  if (view_.restart && peer.primary == view_.me().id) report.siblings = history_.SiblingsOf(peer.id);
+  if (peer.shard_id == view_.me().shard_id)
+    report.lineage = longer_copies_.Report(/*is_best_guess=*/view_.restart && peer.id == admitted_);
   return report;
 }
 
 Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncReport& report, Candidacy candidacy) {
-  Decisions out;
+  Decisions out = longer_copies_.OnReport(sender, report.lineage);
   if (report.followed && history_.Includes(*report.followed) && history_.OnFollows(sender.id))
     out.Add(decide::Save::kDurably);
   Peer& peer = peers_[sender.id];
@@ -350,11 +345,7 @@ Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncRepo
   uint64_t own_version = 0;
   bool sender_waits = false, hides_successor = false;
   for (const InSyncRecord& record : report.records) {
-    if (record.node == sender.id) {
-      peer.incarnation = record.incarnation;
-      peer.siblings = report.siblings;
-      peer.siblings_version = record.version;
-    }
+    if (record.node == sender.id) peer.incarnation = record.incarnation;
     if (record.node == view_.me().id) {
       own_version = record.version;
     } else if (!Keeps(record)) {
@@ -509,8 +500,7 @@ Decisions InSync::OnRestart(LoadedFiles& files) {
 // The predecessor may have restarted and skipped ahead (restart.h) without this node. It cannot have committed a write
 // since, but it may lack the last writes that this node had at its promotion, and clients may have read those.
 ReplicationOffset InSync::ComparableOffset(const NodeView& node) const {
-  const bool is_of_predecessor = std::ranges::count(inherited_, node.id) != 0 || history_.IsSibling(node.id);
-  const bool is_inherited = is_of_predecessor && MembershipOf(node) == Membership::kOutside;
+  const bool is_inherited = std::ranges::count(inherited_, node.id) != 0 && MembershipOf(node) == Membership::kOutside;
   const bool has_skipped = is_inherited && promoted_at_ && node.copy.offset - *promoted_at_ > kOffsetsSkipped / 2;
   return has_skipped ? *promoted_at_ - 1 : node.copy.offset;
 }
@@ -523,7 +513,6 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
   std::vector<NodeId> required = set_.Required();
   required.insert(required.end(), inherited_.begin(), inherited_.end());
   resumes_at_ = files.offset.value_or(0);
-  if (resumes_at_ > promoted_at_) history_.ForgetSiblings();  // they lack what this node has changed since
   if (view_.options.in_sync.target == 0) return out;
   const NodeView *best = nullptr, *missing = nullptr;
   const auto worth = [this](const NodeView& node) {
@@ -552,6 +541,7 @@ Decisions InSync::CompareWithMembers(const LoadedFiles& files, CopyComparison& c
     missing = nullptr;
   } else if (files.offset) {
     CompareWithOutsiders(files, /*has_members=*/!required.empty(), comparison);
+    longer_copies_.ImproveChoice(comparison);
   }
   if (comparison.longer != nullptr && comparison.longer->id != admitted_) RevokeAdmission();
   comparison.answer_expected |= missing != nullptr;
@@ -636,6 +626,7 @@ void InSync::AppendVariables(std::string& text) const {
   if (restarted_at_) text += fmt::format(" inSyncRestartedAt {}", *restarted_at_);
   history_.AppendVariables(text);
   followed_history_.AppendVariables(text);
+  longer_copies_.lineage().AppendVariables(text);
 }
 
 Decisions InSync::OnLoaded() {
@@ -669,7 +660,8 @@ bool InSync::ParseVariable(std::string_view name, std::string_view value) {
     }
     records_.Store(*record);
   }
-  return history_.ParseVariable(name, value) && followed_history_.ParseVariable(name, value);
+  return history_.ParseVariable(name, value) && followed_history_.ParseVariable(name, value) &&
+         longer_copies_.lineage().ParseVariable(name, value);
 }
 
 }  // namespace tessera::cluster

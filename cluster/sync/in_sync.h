@@ -13,7 +13,7 @@
 //   4. A primary that restarts may have lost data. It serves only after it has compared itself with its members.
 //      Until a new primary has members of its own, those are its predecessor and the predecessor's members. If it asks
 //      a replica to take over, it makes that replica a member, and rules 2 and 3 apply. If all members have restarted
-//      too, the longest reachable copy of its history wins, member or not (shared_history.h).
+//      too, the longest reachable copy of its history wins, member or not (shared_history.h, longer_copies.h).
 //   5. Within a shard, slots go to the greater term, whatever the config epochs are.
 //   6. Slots change their shard only when that is recorded (slot_transfers.h).
 //
@@ -32,6 +32,7 @@
 #include "cluster/membership/decisions.h"
 #include "cluster/membership/view.h"
 #include "cluster/sync/in_sync_set.h"
+#include "cluster/sync/longer_copies.h"
 #include "cluster/sync/shared_history.h"
 #include "cluster/sync/slot_transfers.h"
 #include "cluster/voting/lease.h"
@@ -74,6 +75,7 @@ class InSync {
     kOutside,
   };
   Membership MembershipOf(const NodeView& replica) const;
+  const LongerCopies& longer_copies() const { return longer_copies_; }
   // Whether this node, which has the votes of `epoch`, may take over now.
   bool MayWin(Epoch epoch, bool primary_restarted) const;
   // This node is about to take over by the rules, from a primary that has not lost data.
@@ -123,9 +125,6 @@ class InSync {
     // The version of this node's record that the peer has stored, and the peer's current epoch when it reported that.
     uint64_t version = 0;
     Epoch epoch = 0;
-    // InSyncReport::siblings, and the version of the peer's record that came with them.
-    std::vector<NodeId> siblings;
-    uint64_t siblings_version = 0;
   };
 
   const InSyncRecord* own() const;
@@ -160,6 +159,7 @@ class InSync {
   InSyncSet set_;
   SharedHistory history_;
   FollowedHistory followed_history_;
+  LongerCopies longer_copies_{view_};
   std::optional<ReplicationOffset> resumes_at_;    // after a restart, until this primary resumes
   std::vector<NodeId> inherited_;                  // see rule 4
   std::optional<ReplicationOffset> promoted_at_;   // the offset of this node's data when it inherited them

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "cluster/saving/held_effects.h"
@@ -42,6 +43,17 @@ namespace {
 
 constexpr int kTickMs = 100;
 constexpr int64_t kMeetingMaxUs = 1'000'000;
+
+cluster::HistoryId HistoryIdOf(std::string_view replication_id) {
+  const std::string_view digits = replication_id.substr(0, 2 * sizeof(cluster::HistoryId));
+  cluster::HistoryId id = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), id, 16);
+  return id;
+}
+
+cluster::HistoryFork ForkOf(const History& history) {
+  return {.offset = history.second_offset - 1, .id = HistoryIdOf(history.id), .parent = HistoryIdOf(history.second_id)};
+}
 
 // An election or a restarted primary must count the commands that this replica has received and not applied yet. They
 // wait for those as for a dataset that is loading, so CLIENT PAUSE must not hold the commands back then.
@@ -228,7 +240,8 @@ void ClusterShell::TellReplicationStatus() {
                                   .keys = keys,
                                   .disk_wait_ms = disk.blocked_ms,
                                   .withheld_ms = held_->WithheldMs(loop_.now().mono_ms()),
-                                  .cannot_follow = replication.cannot_follow()});
+                                  .cannot_follow = replication.cannot_follow(),
+                                  .history = ForkOf(replication.history())});
 }
 
 void ClusterShell::Tell(const cluster::Event& event) {

@@ -44,8 +44,12 @@ void World::Apply(Server& server, const LogEntry& entry) {
 
 void World::Append(int node, LogEntry::Op op, Slot slot, uint64_t value) {
   Server& s = servers_[node];
-  s.log.push_back({next_uid_++, op, slot, value, s.offset() + kEntryBytes});
+  s.log.push_back({next_uid_++, op, slot, value, s.offset() + kEntryBytes, s.history.id});
   Apply(s, s.log.back());
+}
+
+void World::RenewHistory(Server& server, cluster::HistoryId parent) {
+  server.history = {.offset = server.offset(), .id = ++last_history_, .parent = parent};
 }
 
 void World::RebuildData(int node) {
@@ -80,7 +84,8 @@ cluster::ReplicationStatus World::ReplicationStatusOf(int node) const {
                   : s.following  ? cluster::Keys::kCopied
                                  : cluster::Keys::kOwn,
           .disk_wait_ms = s.disk.hung_since_ms != 0 ? now() - s.disk.hung_since_ms : 0,
-          .withheld_ms = s.held_effects->WithheldMs(LocalTime(node))};
+          .withheld_ms = s.held_effects->WithheldMs(LocalTime(node)),
+          .history = s.history};
 }
 
 void World::StopSynchronising(Server& s) {
@@ -128,6 +133,8 @@ void World::ReplicationStep(int node) {
   if (s.sync == Server::Sync::kLoading) {  // goes on without the primary
     if (now() < s.sync_at) return;
     s.log = std::exchange(s.image, {});
+    s.history = {.id = s.image_history};
+    for (LogEntry& entry : s.log) entry.history = s.history.id;
     s.files.clear();
     s.log_synced = 0;
     RebuildData(node);
@@ -181,6 +188,7 @@ bool World::Synchronise(int node, int source) {
     s.sync_at = now() + random_.Below(config_.full_sync_ms + 1);
     if (s.dataset == cluster::Dataset::kWhole) s.files = std::exchange(s.log, {});
     s.dataset = cluster::Dataset::kLoading;
+    RenewHistory(s, 0);
     s.data.clear();
     s.last_io_ms = 0;
     return false;
@@ -190,6 +198,7 @@ bool World::Synchronise(int node, int source) {
     s.sync = Server::Sync::kReceiving;
     s.sync_at = now() + random_.Below(config_.full_sync_ms + 1);
     s.image = p.log;
+    s.image_history = p.history.id;
     return false;
   }
   Count("partial resyncs");
@@ -201,11 +210,14 @@ bool World::Synchronise(int node, int source) {
 
 void World::ApplyStream(int node, const Server& source) {
   Server& s = servers_[node];
+  if (s.history.id != source.history.id)
+    s.history = {.offset = s.offset(), .id = source.history.id, .parent = s.history.id};
   size_t count = source.log.size() - s.log.size();
   if (now() < s.applies_from_ms) count = std::min(count, s.applies_at_once);
   if (random_.Chance(0.2)) count = static_cast<size_t>(random_.Below(static_cast<int64_t>(count) + 1));
   for (; count > 0; --count) {
     s.log.push_back(source.log[s.log.size()]);
+    s.log.back().history = s.history.id;
     Apply(s, s.log.back());
     s.last_io_ms = LocalTime(node);
   }

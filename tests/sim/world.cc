@@ -177,6 +177,8 @@ void World::Restart(int node, Moving moving) {
   SaveEnded(node, WriteOut(node, s.core->StateText()));
   s.held_effects.emplace(*s.core);
   s.last_primary = s.core->me().primary;
+  s.history = {.id = s.log.empty() ? 0 : s.log.back().history};
+  if (s.log.empty() || IsPrimary(s.core->me())) RenewHistory(s, s.history.id);
   checker_.Started(node);
   history_.Started(node);
   checker_.RestartWaiting();
@@ -418,6 +420,7 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
                    StopSynchronising(s);
                    s.dataset = cluster::Dataset::kWhole;
                    s.resting = s.following = s.link_up = false;
+                   RenewHistory(s, s.history.id);
                    DropLeftovers(node);
                    Deliver(node, {cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .promoted = true}});
                  },
@@ -427,8 +430,10 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
                    s.log.clear();
                    s.log_synced = 0;
                    s.data.clear();
+                   RenewHistory(s, 0);
                  },
                  [&](cluster::SkipOffsets& e) {
+                   RenewHistory(s, 0);
                    Append(node, LogEntry::Op::kSkip, 0, 0);
                    s.log.back().end += e.distance;
                    Count("restarted primaries that started a second history");

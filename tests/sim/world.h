@@ -77,6 +77,7 @@ struct LogEntry {
   Slot slot;
   uint64_t value;
   ReplicationOffset end;
+  cluster::HistoryId history = 0;  // the node's replication ID when it stored the entry
 };
 
 // nodes.conf is replaced by renaming a synced temporary file and syncing the directory.
@@ -140,6 +141,8 @@ struct Server {
   std::set<uint64_t> lost_by_power;  // values it had and forgot
   NodeId last_primary;               // whose replica it is or last was while alive; none as primary
   // replication
+  cluster::HistoryFork history;
+  cluster::HistoryId image_history = 0;
   bool following = false;
   bool resting = false;  // takes nothing more from its primary
   NodeId primary;
@@ -366,6 +369,7 @@ class World : private Hosts {
   void Acknowledge(int replica, int primary);
   void Apply(Server& server, const LogEntry& entry);
   void Append(int node, LogEntry::Op op, Slot slot, uint64_t value);
+  void RenewHistory(Server& server, cluster::HistoryId parent);
   void RebuildData(int node);
   void StopSynchronising(Server& server);
   // clients
@@ -404,6 +408,7 @@ class World : private Hosts {
   bool operator_acts_ = false;
   Millis max_network_delay_ms_ = 0;
   std::optional<SteadyDelays> steady_;
+  cluster::HistoryId last_history_ = 0;
   uint64_t next_uid_ = 1;
   int address_changes_ = 0;
   int reshards_running_ = 0;

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from support.cluster import nodes_seen_by
 from support.in_sync import wait_for_in_sync
 from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
 from support.resp import ReplyError
@@ -68,6 +69,46 @@ def shard_among_three(options):
     cluster = Shards(options.server, node_timeout_ms=2000, cluster_allow_replica_migration="no", **OPTIONS)
     first = cluster.servers[0]
     return [first, cluster.add_replica(first), cluster.add_replica(first)]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("saved, expected", [("before the failover", b"1000"), ("after a later write", b"later")])
+def test_an_outsider_that_has_missed_a_failover_wins_only_with_all_writes(options, saved, expected):
+    servers = shard_among_three(options)
+    primary, member, outsider = write_after_a_snapshot(servers)
+    equal(outsider.terminate(), 0)
+    eventually(lambda: any("fail" in node.flags for node in nodes_seen_by(member).values()), 60, "the outsider counts as failed")
+    member.call("CLUSTER", "FAILOVER")
+    wait_for_in_sync(member, [primary])
+    member.call("SET", KEY, "later")
+    if saved == "after a later write":
+        member.call("SAVE")
+    member.stop()
+    primary.kill()
+    member.kill()
+    for server in (outsider, primary, member):
+        server.start()
+    equal(served_value(servers), expected)
+
+
+@pytest.mark.extended
+def test_an_outsider_wins_with_a_newer_replication_id_than_the_files_of_the_others(options):
+    servers = shard_among_three(options)
+    primary, member, outsider = write_after_a_snapshot(servers, eligible="no")
+    member.call("CLUSTER", "FAILOVER")
+    wait_for_in_sync(member, [primary])
+    member.call("SET", KEY, "later")
+    wait_until_in_sync(servers)
+    equal(outsider.terminate(), 0)
+    eventually(lambda: any("fail" in node.flags for node in nodes_seen_by(primary).values()), 60, "the outsider counts as failed")
+    primary.call("CLUSTER", "FAILOVER")
+    wait_for_in_sync(primary, [member])
+    primary.stop()
+    member.kill()
+    primary.kill()
+    for server in (outsider, member, primary):
+        server.start()
+    equal(served_value(servers), b"later")
 
 
 def lose_volume(server):
