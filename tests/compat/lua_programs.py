@@ -96,6 +96,8 @@ class Programs:
         pairs = dict(zip(keys, inner))
         if one_key:
             pairs = dict(list(pairs.items())[:1])
+        if {"[1e10]"} < pairs.keys() <= {"[1e10]", "[1]", "[2]", "[5]"}:
+            pairs["e"] = "1"  # or Redis's cjson may write an array without the large key (docs/reference/compatibility.md)
         return "{" + ", ".join(f"{key}={item}" for key, item in pairs.items()) + "}"
 
     def values(self, most=3, one_key=False):

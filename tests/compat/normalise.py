@@ -455,6 +455,13 @@ EXPECTED = [
         r"^-ERR (syntax error|Invalid stream ID)",
     ),
     (
+        "keys after the last entry",
+        "XREAD accepts +, as in Redis 8, and so goes on to the next key",
+        r"^XREAD .*\bSTREAMS .* \+ ",
+        r"^-WRONGTYPE ",
+        r"^-ERR Invalid stream ID",
+    ),
+    (
         "choices of newer servers",
         "policies of eviction and classes of events that Redis 8 added",
         r"(?i)^CONFIG SET (maxmemory-policy|notify-keyspace-events) ",

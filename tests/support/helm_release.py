@@ -122,7 +122,8 @@ class Release:
         return client
 
     def service(self, name="tessera", **options):
-        return self.connect(self.host(name), **options)
+        """kube-proxy refuses connections until it has learnt of a ready pod, which is a moment after the StatefulSet has."""
+        return eventually(lambda: self.connect(self.host(name), **options), 30, f"{name} has a pod", ignore=(ConnectionRefusedError,))
 
     def pods(self):
         return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", self.servers)["items"]}

@@ -58,6 +58,11 @@ def test_json_keeps_one_key_order(options):
             equal(texts, {b'{"name":2,"args":4,"id":1,"retry":5,"queue":3}'})
 
 
+def test_json_keeps_a_huge_numeric_key(options):
+    script = "local t = cjson.decode(cjson.encode({[1e10] = 1, [5] = 2})) return {t['10000000000'], t['5']}"
+    equal(Server(options.server).start().call("EVAL", script, 0), [1, 2])
+
+
 def test_a_script_with_goto_runs_in_luajit(options):
     for (_, client), default in zip(each_engine(options), (b"lua", b"luajit")):
         for head, engine in (("", default), (GOTO, b"luajit"), ("#!lua flags=no-writes\n" + GOTO, b"luajit")):

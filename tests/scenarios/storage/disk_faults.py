@@ -99,6 +99,9 @@ def on_full_volume(options, kind, policy, **more):
             assert server.running()
             for path in [ballast, *others]:
                 os.remove(path)
+            if work == "BGREWRITEAOF" and client.info("persistence")["aof_last_bgrewrite_status"] == "err":
+                # As in Redis, the server repeats only the rewrites that it needs, and not the operator's.
+                eventually(lambda: not refuses(server) and not isinstance(client(work), Error), 90, "the rewrite starts again")
             recovered(server)
         writer.stopping.set()
         writer.join(60)
