@@ -11,6 +11,13 @@ bool HasMore(const Copy& copy, const LoadedFiles& files) {
 
 }  // namespace
 
+bool IsOutOfReach(const ClusterView& view, const NodeView& node) {
+  constexpr Millis kFirstPongMs = 500;
+  if (!node.is(kPfail | kFail)) return false;
+  const Millis news_ms = std::max(node.created_ms, Suspected(node) ? node.data_received_ms : 0);
+  return node.gone || view.now - news_ms > kFirstPongMs;
+}
+
 CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& files,
                                    const std::map<NodeId, NodeView>& nodes) {
   CopyComparison result;

@@ -30,6 +30,9 @@ struct CopyComparison {
   bool histories_part = false;   // if the primary resumes now
 };
 
+// The flags alone may be outdated: they are loaded from nodes.conf, and only a pong clears them.
+bool IsOutOfReach(const ClusterView& view, const NodeView& node);
+
 CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& files,
                                    const std::map<NodeId, NodeView>& nodes);
 

@@ -13,16 +13,8 @@ using RecordRole = InSyncRecord::Role;
 
 // A longer time between two ticks is a stall of this process, and no fault of the replicas.
 constexpr Millis kConfirmationGapMsMax = 200;
-constexpr Millis kFirstPongMs = 500;
 
 bool KnowsInSyncSets(const NodeView& node) { return (node.abilities & kKeepsInSyncRecords) != 0; }
-
-// The flags alone may be outdated: they are loaded from nodes.conf, and only a pong clears them.
-bool IsOutOfReach(const ClusterView& view, const NodeView& node) {
-  if (!node.is(kPfail | kFail)) return false;
-  const Millis news_ms = std::max(node.created_ms, Suspected(node) ? node.data_received_ms : 0);
-  return node.gone || view.now - news_ms > kFirstPongMs;
-}
 
 }  // namespace
 

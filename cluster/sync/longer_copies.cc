@@ -49,9 +49,18 @@ HistoryPoint LongerCopies::CopyOf(const NodeView& node) const {
   return is_current ? peer->second.copy : HistoryPoint();
 }
 
+bool LongerCopies::Extends(const NodeView& longer, const NodeView& shorter) const {
+  const HistoryPoint start = CopyOf(shorter), end = CopyOf(longer);
+  // A node that has lost its files has lost its replication ID too.
+  const bool has_keys = &shorter == &view_.me() && view_.restart && view_.restart->has_keys;
+  const bool is_empty = start.id != 0 && start.offset == 0 && !has_keys;
+  if (is_empty) return end.offset > 0 && longer.copy.of_this_shard() && !longer.copy.leftover;
+  return lineage_.Extends(end, start);
+}
+
 bool LongerCopies::MayTakeOver(const NodeView& node) const {
-  return &node != &view_.me() && node.id != view_.me().primary && node.shard_id == view_.me().shard_id &&
-         IsReachable(node) && !node.is(kNoFailover);
+  return &node != &view_.me() && node.id != view_.me().primary && node.shard_id == view_.me().shard_id && !node.gone &&
+         !IsOutOfReach(view_, node) && !node.is(kNoFailover);
 }
 
 const NodeView* LongerCopies::LongestExtensionOf(const NodeView& shorter) const {
@@ -65,7 +74,8 @@ const NodeView* LongerCopies::LongestExtensionOf(const NodeView& shorter) const 
 
 void LongerCopies::ImproveChoice(CopyComparison& comparison) const {
   comparison.answer_expected |= std::ranges::any_of(view_.nodes.all(), [this](const NodeView* node) {
-    return MayTakeOver(*node) && node->copy.state == CopyState::kStarting && view_.now - node->created_ms <= kCopyAwaitedMs;
+    return MayTakeOver(*node) && node->copy.state == CopyState::kStarting &&
+           view_.now - node->created_ms <= kCopyAwaitedMs;
   });
   const NodeView* longest = LongestExtensionOf(comparison.longer != nullptr ? *comparison.longer : view_.me());
   if (longest == nullptr) return;

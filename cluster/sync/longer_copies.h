@@ -24,9 +24,7 @@ class LongerCopies {
   Decisions OnReport(const NodeView& sender, const std::optional<LineageReport>& report);
   void Forget(const NodeId& id) { peers_.erase(id); }
 
-  bool Extends(const NodeView& longer, const NodeView& shorter) const {
-    return lineage_.Extends(CopyOf(longer), CopyOf(shorter));
-  }
+  bool Extends(const NodeView& longer, const NodeView& shorter) const;
   // On a restarted primary that knows of no intact copy.
   void ImproveChoice(CopyComparison& comparison) const;
   // On a candidate. Its restarted primary has missed a longer copy, and gets some time to change its choice.
