@@ -63,7 +63,8 @@ Error Core::Impl::StartManualFailover(FailoverMode mode, bool primary_restarted)
   Apply(manual.Start(mode, primary_restarted));
   if (mode != FailoverMode::kTakeover) return {};
   const NodeView& primary = *nodes.PrimaryOf(me());
-  BumpConfigEpoch();
+  // After a restart, a replica has its primary's epoch. That may be the greatest, but would not win against it.
+  if (!BumpConfigEpoch()) me().config_epoch = current_epoch = MaxEpoch() + 1;
   TakeOverPrimary();
   voter.OnTakeover(primary);
   return {};

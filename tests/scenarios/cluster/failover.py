@@ -6,6 +6,7 @@ import pytest
 
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_client import ClusterClient
+from support.one_shard import cluster_shard
 from support.scenario import equal
 from support.slots import key_slot
 from support.wait import eventually
@@ -269,3 +270,15 @@ def test_host_names_are_told(options):
     assert moved and all(b".example:" in reply for reply in moved), replies[:5]
     for server in cluster.servers:
         server.kill()
+
+
+@pytest.mark.extended
+def test_a_takeover_by_a_restarted_replica_has_a_greater_epoch_than_its_primary(options):
+    primary, replica = cluster_shard(options.server, 2, cluster_node_timeout=NO_FAILOVER_MS)
+    epoch = int(primary.call("CLUSTER", "BUMPEPOCH").split()[1])
+    eventually(lambda: b"cluster_my_epoch:%d\r" % epoch in replica.call("CLUSTER", "INFO"), 60, "the replica knows the epoch")
+    replica.call("CLUSTER", "SAVECONFIG")
+    replica.kill()
+    primary.kill()
+    replica.start().call("CLUSTER", "FAILOVER", "TAKEOVER")
+    assert b"cluster_my_epoch:%d\r" % (epoch + 1) in replica.call("CLUSTER", "INFO")
