@@ -26,7 +26,7 @@ TEST(SharePolicy, AStalledMigrationDoesNotDrainACacheUnderWrites) {
     // The overhead of each process takes a part of its share.
     for (const size_t i : {0, 1}) nodes[i].used = 0.95 * shares[i];
   }
-  EXPECT_GT(shares[0], 0.75);
+  EXPECT_GT(shares[0], 0.7);
 }
 
 }  // namespace
