@@ -69,6 +69,23 @@ TEST(Signals, ACacheIsTooSmallOnlyIfItsReadsMiss) {
   EXPECT_EQ(with_hits(1000), "Small cache");
 }
 
+TEST(Signals, AnImportThatHasEndedIsNoLeak) {
+  const auto ten_minutes_after_import = [](int64_t keys_per_step) {
+    NodeActivity activity = {.keys_without_ttl = 20'000, .eviction_policy = "volatile-lru"};
+    LastHour::Step step = {};
+    activity.history.Add(1000, step);
+    for (int64_t unix_s = 1010; unix_s <= 1600; unix_s += LastHour::kStepS) {
+      activity.keys_without_ttl += keys_per_step;
+      step[LastHour::kKeysWithoutTtl] = activity.keys_without_ttl;
+      activity.history.Add(unix_s, step);
+    }
+    activity.memory.prefixes = {{.name = "item:*", .keys = 20'000, .bytes = 4 << 20, .bytes_without_ttl = 4 << 20}};
+    return FindingsOf(activity);
+  };
+  EXPECT_EQ(ten_minutes_after_import(1), "");
+  EXPECT_EQ(ten_minutes_after_import(100), "Possible leak");
+}
+
 TEST(Signals, MissesAreSuddenOnlyInPlaceOfHits) {
   const auto with_hits = [](int64_t hits) {
     NodeActivity activity;

@@ -75,6 +75,14 @@ bool GrowsSteadily(const LastHour& history) {
   return true;
 }
 
+// An import looks like a leak until it ends.
+bool HasStoppedGrowing(const NodeActivity& activity, int64_t growth) {
+  constexpr size_t kSteps = kFiveMinutesS / LastHour::kStepS;
+  const std::vector<LastHour::Step>& steps = activity.history.steps;
+  if (steps.size() <= kSteps) return false;
+  return activity.keys_without_ttl - steps[steps.size() - 1 - kSteps][LastHour::kKeysWithoutTtl] < growth / 100;
+}
+
 int64_t KeysWithoutTtl(const KeyGroup& prefix) {
   return prefix.bytes_without_ttl / std::max<int64_t>(prefix.bytes / std::max<int64_t>(prefix.keys, 1), 1);
 }
@@ -89,6 +97,7 @@ Verdict FindLeak(const Suspect& node) {
     return std::nullopt;
   const int64_t growth = activity.keys_without_ttl - activity.history.steps.front()[LastHour::kKeysWithoutTtl];
   if (growth < std::max(kGrowthMin, activity.keys_without_ttl / 10)) return std::nullopt;
+  if (HasStoppedGrowing(activity, growth)) return std::nullopt;
   const int64_t limit = node.member.report.memory_limit;
   const bool others_expire =
       memory.keys - activity.keys_without_ttl >= kExpiringKeysMin || activity.eviction_policy.starts_with("volatile");
