@@ -170,6 +170,12 @@ void AddLateReplicas(const Services& services, Now now, status::NodeActivity& re
   }
 }
 
+void AddFailingReplicas(const Services& services, status::NodeActivity& report) {
+  for (const auto& replica : services.replication.figures().replicas)
+    if (replica.failing_percent != 0)
+      report.failing_replicas.push_back({status::Address{replica.ip, replica.port}.Text(), replica.failing_percent});
+}
+
 void AddWaitTimes(const ClientWaits& waits, int64_t now_s, status::NodeActivity& report) {
   for (size_t cause = 0; cause < ClientWaits::kCauseCount; ++cause) {
     const ClientWaits::Times& times = waits.by_cause[cause];
@@ -264,6 +270,7 @@ status::NodeActivity ReportActivity(const Services& services, Now now, const Vie
   AddClosings("CLIENT KILL", log.killed_clients, now_s, report);
   AddClosings("resets or network errors", log.broken_connections, now_s, report);
   AddLateReplicas(services, now, report);
+  AddFailingReplicas(services, report);
   AddWaitTimes(log.waits, now_s, report);
   AddSaturation(services, now_s, report);
   AddPast(services, now, report);

@@ -10,6 +10,7 @@
 #include "server/memory/tiering/tiering.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
+#include "server/records/activity_log.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
@@ -25,6 +26,15 @@ constexpr int64_t kRetryMs = 1000;
 constexpr int64_t kRetryRefusedMs = 10'000, kRetryRefusedMaxMs = 320'000;
 constexpr int64_t kQuietOutageMs = 3000;
 constexpr size_t kHandshakeLineMax = 4096;
+
+// The share of the last minute's requests that have failed. A short burst, as after a failover, counts as 0.
+int64_t FailingPercent(const ActivityLog& log, int64_t now_s) {
+  constexpr int64_t kFailuresMin = 10, kSecondsMin = 4;
+  const LastMinute& failures = log.errors.recent_failures();
+  const int64_t count = failures.Sum(now_s);
+  if (count < kFailuresMin || failures.CountSeconds(now_s) < kSecondsMin) return 0;
+  return 100 * count / std::max(count, log.requests.Sum(now_s));
+}
 
 }  // namespace
 
@@ -228,6 +238,11 @@ void PrimaryLink::SendAcknowledgement() {
     return SendCommand({"REPLCONF", "ACK", processed, "FACK", std::to_string(std::max<int64_t>(synced, 0)), "NODE",
                         own_id_, "INCARNATION", std::to_string(incarnation_), "CONFIRM", std::to_string(confirmed_)});
   }
+  // The status of a standalone primary does not query its replicas. Redis and Valkey ignore the further arguments.
+  const int64_t failing = services_.bus == nullptr ? FailingPercent(services_.activity, last_ack_ms_ / 1000) : 0;
+  if (failing != 0)
+    return SendCommand({"REPLCONF", "ACK", processed, "FACK", std::to_string(std::max<int64_t>(synced, 0)), "FAILING",
+                        std::to_string(failing)});
   if (synced < 0) return SendCommand({"REPLCONF", "ACK", processed});
   SendCommand({"REPLCONF", "ACK", processed, "FACK", std::to_string(synced)});
 }

@@ -60,6 +60,7 @@ struct Session::ReplicaSide {
   int64_t acknowledged = 0;      // offset
   int64_t acknowledged_ms = 0;   // monotonic, when
   int64_t fsynced = 0;           // offset in the replica's AOF (FACK)
+  int64_t failing_percent = 0;   // of its clients' requests (FAILING)
   // Synchronous replication (cluster/sync_replication.h).
   std::string node_id;  // empty: the replica does not take part
   uint64_t incarnation = 0;

@@ -331,7 +331,8 @@ Replication::Figures Replication::figures() const {
                                    : awaits_snapshot            ? "wait_bgsave"
                                                                 : "send_bulk",
                           .acknowledged_offset = side.acknowledged,
-                          .lag_s = (now.mono_ms() - Replicas::HeardMs(*session)) / 1000});
+                          .lag_s = (now.mono_ms() - Replicas::HeardMs(*session)) / 1000,
+                          .failing_percent = side.failing_percent});
   }
   static constexpr std::string_view kFailoverStates[] = {"no-failover", "waiting-for-sync", "failover-in-progress"};
   f.failover_state = kFailoverStates[static_cast<int>(failover_.state())];

@@ -109,6 +109,7 @@ class Replication : public StreamSink {
       std::string_view state;  // "wait_bgsave", "send_bulk", "online"
       int64_t acknowledged_offset = 0;
       int64_t lag_s = 0;  // since its latest acknowledgement
+      int64_t failing_percent = 0;
     };
     std::vector<Replica> replicas;
     std::string_view failover_state;  // of FAILOVER

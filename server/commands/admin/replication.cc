@@ -1,6 +1,8 @@
 // REPLICAOF, FAILOVER, ROLE, WAIT, WAITAOF, and what replicas say: REPLCONF, PSYNC, SYNC.
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "protocol/split_args.h"
 #include "server/clients/blocking.h"
 #include "server/cluster/cluster_shell.h"
@@ -244,6 +246,12 @@ void ReadConfirmation(Argv argv, Session::ReplicaSide& side) {
   side.confirmed = confirms ? protocol::ParseInt64(argv[7]).value_or(-1) : -1;
 }
 
+// The rest of a standalone replica's acknowledgement: FACK offset FAILING percent.
+int64_t FailingPercentIn(Argv argv) {
+  if (argv.size() < 4 || !EqualsIgnoreCase(argv[2], "failing")) return 0;
+  return std::clamp<int64_t>(protocol::ParseInt64(argv[3]).value_or(0), 0, 100);
+}
+
 void ReplConf(CommandContext& ctx) {
   if (ctx.argv.size() % 2 == 0) return ctx.reply.Error(kSyntaxError);
   Replication& replication = ctx.services.replication;
@@ -290,6 +298,7 @@ void ReplConf(CommandContext& ctx) {
       if (i + 3 < ctx.argv.size() && EqualsIgnoreCase(ctx.argv[i + 2], "fack"))
         fsynced = protocol::ParseInt64(ctx.argv[i + 3]).value_or(0);
       ReadConfirmation(ctx.argv.subspan(i + 2), side());
+      side().failing_percent = FailingPercentIn(ctx.argv.subspan(i + 2));
       return replication.replicas().Acknowledge(ctx.session, *offset, fsynced);
     } else if (EqualsIgnoreCase(option, "getack")) {
       return;  // asked by a primary over its own link; from a client it means nothing

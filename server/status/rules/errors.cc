@@ -86,6 +86,16 @@ Verdict FindErrors(const Suspect& node) {
                   RemedyForError(worst.code), goes_on && 4 * failures >= requests};
 }
 
+Verdict FindFailingReplica(const Suspect& node) {
+  Verdict worst;
+  for (const auto& [replica, percent] : node.activity.failing_replicas)
+    KeepWorse(worst, {percent,
+                      fmt::format("has the replica {}, which failed {}% of its requests in the last minute",
+                                  Printable(replica), percent),
+                      "The status of that replica names the error and the client."});
+  return worst;
+}
+
 // A client that handles MOVED or NOSCRIPT gets only a few of them.
 Verdict FindEndlessRetries(const Suspect& node) {
   constexpr int64_t kSecondsMin = 8, kRecentMin = 10;
@@ -191,6 +201,7 @@ Verdict FindAbandonedCopy(const Suspect& node) {
 
 std::span<const Rule> ErrorRules() {
   static constexpr Rule kRules[] = {{"Errors", FindErrors},
+                                    {"Errors at a replica", FindFailingReplica},
                                     {"Endless retries", FindEndlessRetries},
                                     {"Refused writes", FindRefusedWrites},
                                     {"Refused connections", FindRefusedConnections},

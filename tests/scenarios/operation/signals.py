@@ -19,7 +19,7 @@ from support.findings import OF_THE_MACHINE, findings, load_on, status_of, wait_
 from support.group import Group
 from support.http import get
 from support.ports import free_port
-from support.process import at_end
+from support.process import Server, at_end
 from support.proxy_port import KEYS, ProxiedShards, connect
 from support.scenario import contains, equal
 from support.volume import Volume
@@ -47,6 +47,26 @@ def test_errors_are_a_problem_while_they_last(options):
     page = get(server.options["metrics-port"], "/")[1]
     assert "NOPERM for SET" in page and "shop" not in page
     wait_for_state(options, server, "warning")
+
+
+def test_a_primary_shows_that_clients_write_to_its_replica(options):
+    primary = new_server(options, repl_diskless_sync_delay=0)
+    replica = new_server(options, replicaof=[primary.host, primary.port])
+    with load_on(replica, [("SET", "a", 1), ("GET", "a")], 0.05):
+        wait_for_finding(options, primary, "Errors at a replica", replica.address)
+    replica.call("CONFIG", "RESETSTAT")
+    eventually(lambda: "Errors at a replica" not in findings(options, primary), 60, "the finding ends", interval_s=0.5)
+
+
+@pytest.mark.against("debian", "redis-8", "valkey")
+def test_other_primaries_accept_the_acknowledgements_of_a_replica_with_errors(options):
+    primary = Server(options.reference, repl_diskless_sync_delay=0).start()
+    replica = new_server(options, replicaof=[primary.host, primary.port])
+    eventually(lambda: link_is_up(replica), 60, "the replica is in sync")
+    with load_on(replica, [("SET", "a", 1)], 0.05):
+        wait_for_finding(options, replica, "Errors", "in the last 5 seconds")
+        equal(primary.client(timeout_s=120).pipeline([("SET", "b", 1), ("WAIT", 1, 60_000)]), [b"OK", 1])
+    equal((primary.info()["sync_full"], primary.info()["sync_partial_ok"]), ("1", "0"))
 
 
 @pytest.mark.parametrize(
