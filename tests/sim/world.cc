@@ -45,7 +45,7 @@ uint64_t HashOf(std::string_view bytes) {
 
 }  // namespace
 
-World::World(WorldConfig config)
+World::World(const WorldConfig& config)
     : config_(config),
       random_(config.seed),
       servers_(static_cast<size_t>(config.primaries + config.replicas + config.spares)),

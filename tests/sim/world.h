@@ -178,7 +178,7 @@ struct Server {
 
 class World : private Hosts {
  public:
-  explicit World(WorldConfig config);
+  explicit World(const WorldConfig& config);
   ~World() override;
 
   // ---- running ----
