@@ -187,6 +187,15 @@ void Connection::FailInTransfer(int result) {
   const int error = errno;
   if (tls_ != nullptr && SSL_get_error(tls_.get(), result) == SSL_ERROR_SSL) return Fail("TLS: " + TakeTlsError());
   if (result < 0 && error == EINTR) return;  // the process was stopped and continued
+  // With TLS 1.3, a server refuses a certificate after the handshake. Its alert is still unread if a write fails.
+  if (tls_ != nullptr && result < 0 && (error == ECONNRESET || error == EPIPE)) {
+    char byte = 0;
+    ERR_clear_error();
+    if (SSL_peek(tls_.get(), &byte, 1) <= 0 && ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SSL &&
+        ERR_GET_REASON(ERR_peek_error()) >= SSL_AD_REASON_OFFSET)
+      return Fail("TLS: " + TakeTlsError());
+    ERR_clear_error();
+  }
   timed_out_ = result < 0 && error == EAGAIN;
   if (timed_out_) return Fail(fmt::format("no response for {} seconds", timeout_s_));
   Fail(result == 0 ? "the server closed the connection" : "the connection broke: " + ErrnoText(error));
