@@ -116,7 +116,9 @@ def test_nothing_waits_for_a_decider_that_has_failed(options):
     for server in (prepared, last):
         server.call("CLUSTER", "FORGET", halted.ids[0])
     last.call("CLUSTER", "ADDSLOTSRANGE", *lost)
-    eventually(lambda: crossing("MGET", *KEYS) == [None] * 3, 60, "the new owner of the slots lets the transaction abort")
+    # If the slots have a new owner before MSET has failed, proxy-port repeats it there.
+    value = b"new" if halted.client.read() == b"OK" else None
+    eventually(lambda: crossing("MGET", *KEYS) == [value] * 3, 60, "the new owner of the slots lets the transaction end")
 
 
 def test_a_refusal_of_one_shard_changes_nothing(options):
