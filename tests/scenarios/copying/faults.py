@@ -150,7 +150,7 @@ def test_failover_groups_lose_the_nodes_that_were_named(options):
 
 
 @pytest.mark.long_only
-@pytest.mark.long_form(1)
+@pytest.mark.long_form(10)
 @pytest.mark.against("redis-8")
 def test_redis_cli_reshards_both_sides_under_a_copy_and_a_backup(options):
     keys, path, restored = 50_000, new_path(), new_server(options)
