@@ -13,7 +13,7 @@ from support.wait import TimedOut
 from . import faults
 from .contents import differences, read_contents
 from .migration import AtomicMove, KeyMove
-from .node import DISK_MEGABYTES, wait_for
+from .node import DISK_MEGABYTES, PATIENCE_S, wait_for
 from .setup import NODE_TIMEOUT_MS
 
 _SLOW_MEGABITS = 100
@@ -48,7 +48,7 @@ def _large_values(world, tag):
     element_bytes = world.chance.choice((3000, 20_000))
 
     def write():
-        with world.owner(tag).client() as client:
+        with world.owner(tag).client(timeout_s=PATIENCE_S) as client:
             return digests(client, write_large_values(client, f"{tag}large:", megabytes << 20, element_bytes))
 
     with _default_node_timeout(world):

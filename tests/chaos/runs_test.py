@@ -95,12 +95,16 @@ def test_many_events_with_all_voters(options):
 
 
 @pytest.mark.long_only
-@pytest.mark.long_form(15)
+@pytest.mark.long_form(30, rounds=len(EVENTS))
 @pytest.mark.parametrize("name", ["cluster", "standalone"])
 @pytest.mark.parametrize("offloads", [0, 1])
-def test_run_under_thread_sanitizer(options, name, offloads):
+def test_run_under_thread_sanitizer(options, monkeypatch, name, offloads):
+    # Under this sanitizer, one write of 15 MB can take longer than the usual node timeout of these runs.
+    monkeypatch.setenv("TESSERA_TEST_NODE_TIMEOUT_MS", "15000")
+    monkeypatch.setenv("TESSERA_TEST_PATIENCE_S", "600")
     options.server = build_server("tsan")
-    check(run(options, f"{RUNS[name]} --set io_threads=8 offloads={offloads}"))
+    compacts = int(name == "standalone")  # six such nodes would need more than two cores
+    check(run(options, f"{RUNS[name]} --set io_threads=8 compacts={compacts} offloads={offloads} --rounds {options.rounds}"))
 
 
 @pytest.mark.long_only

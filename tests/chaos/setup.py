@@ -11,7 +11,7 @@ from support.scenario import ROOT
 
 from .arguments import DATABASES
 
-NODE_TIMEOUT_MS = 2000
+NODE_TIMEOUT_MS = int(os.environ.get("TESSERA_TEST_NODE_TIMEOUT_MS", 2000))
 PEER_VARIABLES = {"redis": "TESSERA_REDIS_8", "valkey": "TESSERA_VALKEY"}
 SHAPES = ("cluster", "all-voters", "declared", "group", "standalone")
 HASH_PREFIX = "queue:*:"
