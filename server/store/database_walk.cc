@@ -257,6 +257,12 @@ size_t Database::ExpireStep(size_t entry_budget, size_t& cost_budget, bool force
   for (; pass.slot < all.tables.size() && !budget_spent(); ++pass.slot, pass.position = 0) {
     Table& table = all.tables[pass.slot];
     if (pass.position == 0) {
+      // Most slots belong to other nodes.
+      constexpr uint32_t kGroupSlots = KeyspaceTables::kGroupSlots;
+      if (all.is_by_slot() && pass.slot % kGroupSlots == 0 && all.group_volatile[pass.slot / kGroupSlots] == 0) {
+        pass.slot += kGroupSlots - 1;
+        continue;
+      }
       if (all.VolatileIn(pass.slot) == 0) continue;
       if (!pass.force && table.earliest_due() > now_seconds) continue;
       if (table.bucket_count() > kLargeTableBuckets && all.tables.size() == 1) {
