@@ -102,6 +102,16 @@ void CheckLargeKeys(store::Keyspace& keyspace) {
   });
 }
 
+uint64_t CountExpiringKeys(const store::Keyspace& keyspace) {
+  uint64_t keys = 0;
+  for (int db = 0; db < keyspace.database_count(); ++db) keys += keyspace.db(db).volatile_count();
+  return keys;
+}
+
+void RestartLeakCount(LastHour& history, int64_t keys_without_ttl) {
+  for (LastHour::Step& step : history.steps) step[LastHour::kKeysWithoutTtl] = keys_without_ttl;
+}
+
 }  // namespace
 
 int64_t CountKeysWithoutTtl(const Services& services) {
@@ -129,9 +139,7 @@ void UpdateHistory(const Services& services, Now now) {
   constexpr int64_t kRestoredKeysMin = 50;  // an application may use RESTORE now and then
   if (std::exchange(log.restored_keys, 0) >= kRestoredKeysMin) log.imported_us = now.mono_us;
   // Imported keys are no leak.
-  if (log.HasImportedLately(now.mono_us))
-    for (LastHour::Step& earlier : log.history.steps)
-      earlier[LastHour::kKeysWithoutTtl] = step[LastHour::kKeysWithoutTtl];
+  if (log.HasImportedLately(now.mono_us)) RestartLeakCount(log.history, step[LastHour::kKeysWithoutTtl]);
 }
 
 ActivityCollector::State ActivityCollector::State::Of(const Services& services) {
@@ -190,13 +198,27 @@ void ActivityCollector::Cron(const Services& services, Now now) {
   MeasureDisk(services, now);
   if (is_loading) return;
   CheckLargeKeys(services.keyspace);
+  WatchInitialLoad(services);
   State state = State::Of(services);
   NoteChanges(state, log);
   // Keys that come with a role or with slots are no leak.
   const bool has_migrated = services.cluster != nullptr && !services.cluster->migrations().entries().empty();
   if (state.primary != state_.primary || (state.slots > state_.slots && (state_.slots != 0 || has_migrated)))
-    for (LastHour::Step& step : log.history.steps) step[LastHour::kKeysWithoutTtl] = CountKeysWithoutTtl(services);
+    RestartLeakCount(log.history, CountKeysWithoutTtl(services));
   state_ = std::move(state);
+}
+
+// Many applications load their lasting data before they write keys that expire. That data is no leak.
+void ActivityCollector::WatchInitialLoad(const Services& services) {
+  constexpr uint64_t kExpiringKeysMin = 100;
+  if (has_initial_load_ended_) return;
+  has_initial_load_ended_ = CountExpiringKeys(services.keyspace) >= kExpiringKeysMin;
+  if (!has_initial_load_ended_) {
+    initial_keys_ = CountKeysWithoutTtl(services);
+    return;
+  }
+  for (LastHour::Step& step : services.activity.history.steps)
+    step[LastHour::kKeysWithoutTtl] = std::max(step[LastHour::kKeysWithoutTtl], initial_keys_);
 }
 
 [[gnu::noinline]] void ActivityCollector::MarkCpuTime(int64_t iteration_us, ActivityLog& log) {

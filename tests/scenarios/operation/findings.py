@@ -149,6 +149,22 @@ def test_a_long_transaction_is_a_stall_also_on_proxy_port(options):
     tool(options.server, "status", "-p", node.options["proxy-port"], "--timeout=60", says="Stalls")
 
 
+def test_data_that_was_loaded_before_the_first_sessions_is_no_leak(options):
+    server = new_server(options)
+
+    def wait_for_a_measurement():
+        start = int(server.info("server")["uptime_in_seconds"])
+        eventually(lambda: int(server.info("server")["uptime_in_seconds"]) > start + 2, 60, "the server has counted its keys")
+
+    server.call("DEBUG", "POPULATE", 20_000, "catalog", 100)
+    wait_for_a_measurement()
+    send(server, [("SET", f"session:{i}", "x", "EX", 3600) for i in range(200)])
+    wait_for_a_measurement()
+    assert "Possible leak" not in findings(options, server)
+    server.call("DEBUG", "POPULATE", 50_000, "cart", 100)
+    contains(wait_for_finding(options, server, "Possible leak"), "has gained 50,000 keys")
+
+
 def test_a_leak_is_not_blamed_on_older_keys(options):
     server = new_server(options, maxmemory="1gb", maxmemory_policy="volatile-lru")
     server.call("DEBUG", "POPULATE", 50_000, "catalog", 100)
