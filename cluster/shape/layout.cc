@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <span>
 #include <tuple>
 
 #include "cluster/shape/crowd.h"
@@ -47,9 +48,10 @@ std::set<const Member*> PutStrangersLast(const Observation& observation, Members
     names_in_use.insert(member->report->name);
     patterns.insert(WithoutDigits(member->report->name));
   }
-  const auto strangers = std::ranges::stable_partition(all, [&](const Member* member) {
+  const auto first_stranger = std::stable_partition(all.begin(), all.end(), [&](const Member* member) {
     return !member->report->idle() || (returned.contains(member->id) && !names_in_use.contains(member->report->name));
   });
+  const std::span strangers(first_stranger, all.end());
   std::set<const Member*> foreign;
   for (const Member* member : strangers) {
     const std::string& name = member->report->name;

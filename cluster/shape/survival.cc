@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <map>
-#include <ranges>
 #include <set>
 #include <utility>
 
@@ -77,7 +76,8 @@ void ExchangeForSurvival(Members& staying, const Members& candidates, const Shap
     if (stays.contains(spare) || !(zones.CouldGainBy(*spare) || hosts.CouldGainBy(*spare))) continue;
     std::pair lowest(zones.value(), hosts.value());
     const Member* replaced = nullptr;
-    for (const Member* member : candidates | std::views::reverse) {
+    for (auto candidate = candidates.rbegin(); candidate != candidates.rend(); ++candidate) {
+      const Member* member = *candidate;
       if (!stays.contains(member) || !may_replace(*spare, *member)) continue;
       if (const std::pair shortfall = exchange(*member, *spare); shortfall < lowest) {
         lowest = shortfall;

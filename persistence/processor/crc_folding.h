@@ -50,7 +50,7 @@ inline bool CanFoldCrc() { return (getauxval(AT_HWCAP) & HWCAP_PMULL) != 0; }
 #endif
 
 // The remainder of x^(bits - 1). A product of reflected numbers gains the missing x.
-consteval uint64_t FoldingFactor(uint64_t polynomial, int bits) {
+constexpr uint64_t FoldingFactor(uint64_t polynomial, int bits) {
   uint64_t remainder = uint64_t{1} << 63;
   for (int i = 1; i < bits; ++i) remainder = remainder >> 1 ^ ((remainder & 1) != 0 ? polynomial : 0);
   return remainder;

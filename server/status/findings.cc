@@ -34,7 +34,7 @@ std::vector<Finding> FindCauses(const Survey& survey) {
        {ErrorRules(), WaitRules(), SaturationRules(), RepetitionRules(), DataRules()})
     for (const Rule& rule : rules)
       if (std::optional<Finding> finding = ApplyRule(rule, survey, totals)) findings.push_back(std::move(*finding));
-  std::ranges::stable_partition(findings, &Finding::is_problem);
+  std::ranges::stable_sort(findings, std::greater(), &Finding::is_problem);
   return findings;
 }
 

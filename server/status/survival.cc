@@ -61,7 +61,7 @@ class SurvivalCheck {
       loss.place = place;
       outlook.losses.push_back(std::move(loss));
     }
-    std::ranges::stable_partition(outlook.losses, &Loss::takes_majority);
+    std::ranges::stable_sort(outlook.losses, std::greater(), &Loss::takes_majority);
 
     const std::string doubt = Doubt(places);
     if (!losses.empty() || doubt.empty()) outlook.survives = losses.empty();
