@@ -14,6 +14,7 @@
 #include "server/execution/server_state.h"
 #include "server/execution/services.h"
 #include "server/memory/memory_meter.h"
+#include "server/records/event_texts.h"
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/replicas.h"
@@ -295,7 +296,7 @@ void ActivityCollector::NoteChanges(const State& state, ActivityLog& log) const 
     log.AddEvent(state.primary.empty() ? "Failover: took over from " + state_.primary
                                        : "Became a replica of " + state.primary);
   } else if (state.slots != state_.slots) {
-    log.AddEvent(state.slots < state_.slots ? "Migration: gave slots away" : "Received slots");
+    log.AddEvent(state.slots < state_.slots ? kGaveSlotsEvent : "Received slots");
   }
   if (state.user_changes != state_.user_changes) log.AddEvent("Changed the ACL users");
   if (state.is_copy_target != state_.is_copy_target && state.primary.empty())

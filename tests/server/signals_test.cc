@@ -37,6 +37,18 @@ TEST(Signals, ErrorsCountByTheirShareAndTheirDuration) {
   EXPECT_EQ(FindingsOf(WithFailures(800, 5)), "Errors!");
 }
 
+TEST(Signals, ClientsGetTimeToLearnOfMovedSlots) {
+  const auto after_migration = [](int64_t seconds, int64_t moved_percent) {
+    return FindingsOf({.unix_s = 1000 + seconds,
+                       .events = {{.unix_s = 1000, .count = 1, .text = "Migration: gave slots away"}},
+                       .recent_requests = 100,
+                       .errors = {{.code = "MOVED", .recent = moved_percent, .seconds = 20, .is_routine = 1}}});
+  };
+  EXPECT_EQ(after_migration(20, 24), "");
+  EXPECT_EQ(after_migration(20, 75), "Endless retries");
+  EXPECT_EQ(after_migration(400, 24), "Endless retries");
+}
+
 TEST(Signals, PlannedChangesMayCauseShortWaits) {
   const auto with_wait = [](ClientWaits::Cause cause, int64_t longest_us) {
     return FindingsOf(

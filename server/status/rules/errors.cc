@@ -3,6 +3,7 @@
 
 #include "protocol/error_kind.h"
 #include "server/records/client_errors.h"
+#include "server/records/event_texts.h"
 #include "server/status/rules/rule.h"
 
 namespace tessera::status {
@@ -96,6 +97,12 @@ Verdict FindFailingReplica(const Suspect& node) {
   return worst;
 }
 
+bool HasJustGivenSlotsAway(const NodeActivity& activity) {
+  return std::ranges::any_of(activity.events, [&](const Event& event) {
+    return event.text == kGaveSlotsEvent && activity.unix_s - event.unix_s < kFiveMinutesS;
+  });
+}
+
 // A client that handles MOVED or NOSCRIPT gets only a few of them.
 Verdict FindEndlessRetries(const Suspect& node) {
   constexpr int64_t kSecondsMin = 8, kRecentMin = 10;
@@ -108,6 +115,9 @@ Verdict FindEndlessRetries(const Suspect& node) {
     const bool defeats_command = (error.code == kWatchFailure || IsErrorOf(error.code, ErrorKind::kNoScript)) &&
                                  IsMostOfItsCommand(node.activity, error);
     if (5 * with_code < requests && !defeats_command) continue;
+    // Some cluster clients learn only one slot from each MOVED.
+    const bool may_be_learning = IsErrorOf(error.code, ErrorKind::kMoved) && HasJustGivenSlotsAway(node.activity);
+    if (may_be_learning && 2 * with_code < requests) continue;
     KeepWorse(worst, {error.recent,
                       fmt::format("keeps rejecting {} of its requests, most often with {}",
                                   PercentText(with_code, requests), DescribeError(error)),
