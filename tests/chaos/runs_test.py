@@ -99,8 +99,9 @@ def test_many_events_with_all_voters(options):
 @pytest.mark.parametrize("name", ["cluster", "standalone"])
 @pytest.mark.parametrize("offloads", [0, 1])
 def test_run_under_thread_sanitizer(options, monkeypatch, name, offloads):
-    # Under this sanitizer, one write of 15 MB can take longer than the usual node timeout of these runs.
-    monkeypatch.setenv("TESSERA_TEST_NODE_TIMEOUT_MS", "15000")
+    if name == "cluster":
+        # Under this sanitizer, one write of 15 MB can take longer than the usual node timeout of these runs.
+        monkeypatch.setenv("TESSERA_TEST_NODE_TIMEOUT_MS", "15000")
     monkeypatch.setenv("TESSERA_TEST_PATIENCE_S", "600")
     options.server = build_server("tsan")
     compacts = int(name == "standalone")  # six such nodes would need more than two cores
