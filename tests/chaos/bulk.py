@@ -48,7 +48,7 @@ def _large_values(world, tag):
     element_bytes = world.chance.choice((3000, 20_000))
 
     def write():
-        with world.owner(tag).client(timeout_s=PATIENCE_S) as client:
+        with world.owner(tag).client(timeout_s=PATIENCE_S / 2) as client:
             return digests(client, write_large_values(client, f"{tag}large:", megabytes << 20, element_bytes))
 
     with _default_node_timeout(world):
