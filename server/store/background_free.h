@@ -28,7 +28,10 @@ class Garbage final : public Object {
 template <typename T>
 void FreeInBackground(Keyspace& keyspace, T& value, size_t elements, size_t bytes) {
   constexpr size_t kManyElements = 4096;
-  if (elements >= kManyElements) keyspace.Discard(std::make_unique<Garbage<T>>(std::move(value), elements, bytes));
+  if (elements < kManyElements) return;
+  // The allocator rounds sizes up by at most a quarter. That part must not count as data either.
+  const size_t heap_bytes = bytes + bytes / 4;
+  keyspace.Discard(std::make_unique<Garbage<T>>(std::move(value), elements, heap_bytes));
 }
 
 }  // namespace tessera::store

@@ -10,7 +10,7 @@ import pytest
 from support.peak_memory import MB, evicted_keys, leave_free, peak_bytes
 from support.process import Server
 from support.resp import Error, to_bytes
-from support.scenario import equal
+from support.scenario import contains, equal
 
 pytestmark = [pytest.mark.extended, pytest.mark.long_form(20, seed=7, rounds=20000)]
 SETTINGS = {
@@ -244,6 +244,21 @@ def test_a_search_on_a_worker_evicts_no_key(options):
             other.info("memory")  # measures the memory of all threads
         equal(client.read(), [0])
     equal(evicted_keys(client), 0)
+
+
+def test_the_rows_of_a_refused_query_evict_no_key(options):
+    """Another thread frees them. The allocator rounds values of this size up by almost a quarter."""
+    server = Server(options.server, maxmemory_policy="allkeys-lru").start()
+    client = server.client()
+    client.ok("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    client.pipeline(("HSET", f"h:{n}", "n", n, "text", "t" * 4200) for n in range(10_000))
+    client.ok("FT.SEARCH", "i", "*", "NOCONTENT", "TIMEOUT", 0)
+    leave_free(client, 2 * MB)
+    for _ in range(40):
+        reply, _ = client.pipeline([("FT.AGGREGATE", "i", "*", "LOAD", 1, "text", "TIMEOUT", 0), ("SET", "key", "value")])
+        client.ok("SET", "key", "value")
+        equal(evicted_keys(client), 0)
+        contains(reply, b"too much memory")
 
 
 def test_writes(options):
