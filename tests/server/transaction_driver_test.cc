@@ -63,6 +63,18 @@ TEST_F(TransactionDriverTest, ReleasesAllLocksBeforeItTriesAgainOrFails) {
   EXPECT_EQ(Output(), "-OOM full\r\n");
 }
 
+TEST_F(TransactionDriverTest, DoesNotQueueAgainAfterALongWaitForTheFirstLock) {
+  server.config.cluster_node_timeout = server.config.proxy_timeout_ms = 20;
+  Send("MSET a 1 b 2");
+  const int64_t until_us = MonotonicUs() + 30'000;
+  server.loop.RunUntil([&] { return MonotonicUs() > until_us; });
+  Confirm(first, "READ");
+  Answer(second, "PREPARE", "-CLUSTERDOWN it has no lease\r\n");
+  Answer(first, "RELEASE", ":1\r\n");
+  Answer(second, "RELEASE", ":1\r\n");
+  EXPECT_TRUE(Output().starts_with("-CLUSTERDOWN "));
+}
+
 TEST_F(TransactionDriverTest, AsksForADecisionWhoseReplyIsLost) {
   PrepareWrite();
   Expect(first, "DECIDE");

@@ -177,9 +177,18 @@ class Driver final : public Operation {
       std::vector<Result> results;
       for (const Coordinator::Step& step : coordinator().steps())
         results.push_back(steps_->ResultOf(step, answered[results.size()]));
+      const Coordinator::Step& first = coordinator().steps()[0];
+      if (first.shard == 0 && first.locks && results[0] == Result::kYes) CountWaitForFirstLock();
       coordinator().Advance(results);
       Continue();
     });
+  }
+
+  // A long wait counts towards proxy-timeout, because another attempt would join the end of the same queue.
+  void CountWaitForFirstLock() {
+    const int64_t waited_ms = steps_->ElapsedMs();
+    if (waited_ms >= transactions::LockLeaseMs(services_.config.cluster_node_timeout))
+      StartTimeoutAt(proxy_.loop().now().mono_ms() - waited_ms);
   }
 
   // A read of many keys takes several requests under one lock, so that no node stalls or buffers all values twice. The

@@ -37,6 +37,10 @@ class Operation : public std::enable_shared_from_this<Operation> {
   // `then` runs after the returned function has been called, unless the client has gone.
   std::function<void()> Suspend(std::function<void()> then);
   void ResetTimeout() { failing_since_ms_ = migrating_since_ms_ = attempts_ = 0; }
+  // Without this call, proxy-timeout starts with the first refusal.
+  void StartTimeoutAt(int64_t mono_ms) {
+    if (failing_since_ms_ == 0) failing_since_ms_ = mono_ms;
+  }
 
   Client& client_;
   Proxy& proxy_;
