@@ -84,7 +84,11 @@ void PfAdd(CommandContext& ctx) {
     const hll::Change change = hll::Raise(value, seen, SparseBytesMax(ctx));
     if (change == hll::Change::kCorrupt) {
       // As in Redis, what was added before stays, without a word to anybody.
-      if (changes != 0 && !StoreValue(ctx, key, value)) return;
+      if (changes == 0) {
+        LeaveRaw(ctx, key, entry);
+      } else if (!StoreValue(ctx, key, value)) {
+        return;
+      }
       ctx.PropagateNothing();
       return ctx.reply.Error(kCorrupt);
     }
@@ -132,7 +136,10 @@ void PfCount(CommandContext& ctx) {
   auto count = hll::CachedCount(value);
   if (!count) {
     count = hll::Count(value);
-    if (!count) return ctx.reply.Error(kCorrupt);
+    if (!count) {
+      LeaveRaw(ctx, key, entry);
+      return ctx.reply.Error(kCorrupt);
+    }
     // The number is kept in the value, which is a change like any other. A replica keeps what its primary holds.
     const bool replica = ctx.keyspace.expiry_mode() == store::ExpiryMode::kHideExpired && !IsReplay(ctx.session);
     if (!replica) {
