@@ -280,6 +280,7 @@ void ReplyWithKeys(CommandContext& ctx, bool with_flags) {
     if (row.has(kNoMandatoryKeys)) return ctx.reply.Array(0);
     return ctx.reply.Error("ERR Invalid arguments specified for command");
   }
+  std::erase_if(keys, [](const KeyPosition& key) { return (key.flags & kKeyNotKey) != 0; });
   ctx.reply.Array(static_cast<int64_t>(keys.size()));
   for (const KeyPosition& key : keys) {
     if (with_flags) ctx.reply.Array(2);

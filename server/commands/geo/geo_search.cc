@@ -339,14 +339,19 @@ constexpr ArgSpec kSearchStoreArgs[] = {
     {.name = "order", .type = ArgType::kOneOf, .flags = kOptional, .children = kOrderChoice},
     {.name = "count-block", .type = ArgType::kBlock, .flags = kOptional, .children = kCount},
     {.name = "storedist", .type = ArgType::kPureToken, .flags = kOptional, .token = "STOREDIST"}};
-// Of several targets the last counts.
+// Of several targets the last counts. As in Redis, a STORE in the place of the unit counts only for the slot.
+template <int kFirstOption>
 bool FindRadiusKeys(Argv argv, std::vector<KeyPosition>& keys) {
   int target = 0;
   for (size_t i = 5; i + 1 < argv.size(); ++i)
     if (protocol::EqualsIgnoreCase(argv[i], "STORE") || protocol::EqualsIgnoreCase(argv[i], "STOREDIST"))
       target = static_cast<int>(++i);
   keys.push_back({1, kKeyRO | kKeyAccess});
-  if (target != 0) keys.push_back({target, kKeyOW | kKeyUpdate});
+  if (target > kFirstOption) {
+    keys.push_back({target, kKeyOW | kKeyUpdate});
+  } else if (target != 0) {
+    keys.push_back({target, kKeyNotKey});
+  }
   return true;
 }
 constexpr KeySpec kMayStore[] = {
@@ -442,7 +447,7 @@ constexpr CommandRow kGeoSearchTable[] = {
      .acl = kAclGeo,
      .handler = GeoRadius,
      .keys = kMayStore,
-     .find_keys = FindRadiusKeys,
+     .find_keys = FindRadiusKeys<6>,
      .group = Group::kGeo,
      .since = "3.2.0",
      .complexity = "O(N+log(M)) for N members around the circle, M in all.",
@@ -471,7 +476,7 @@ constexpr CommandRow kGeoSearchTable[] = {
      .acl = kAclGeo,
      .handler = GeoRadiusByMember,
      .keys = kMemberMayStore,
-     .find_keys = FindRadiusKeys,
+     .find_keys = FindRadiusKeys<5>,
      .group = Group::kGeo,
      .since = "3.2.0",
      .complexity = "O(N+log(M)) for N members around the circle, M in all.",
