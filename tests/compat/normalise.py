@@ -413,6 +413,13 @@ EXPECTED = [
         r"^-ERR (Invalid TCP |Copying to another database)",
     ),
     (
+        "COPY in a cluster of 7.2",
+        "7.2 refuses another database at once; 7.0 first finds the mistake in a later argument",
+        r"^COPY .* DB ([1-9]|1[0-5]) ",
+        r"^-ERR DB index is out of range",
+        r"^-ERR (syntax error|value is not an integer)",
+    ),
+    (
         "new in 7.2",
         "the reference does not know the command yet",
         r"^(WAITAOF|CLIENT (NO-TOUCH|SETINFO)|CLUSTER MYSHARDID)\b",
@@ -607,12 +614,18 @@ def _without_entries_read(frame):
     return kind, kept
 
 
+def _names_only_last_store(arguments, ours, theirs):
+    """The reference lists the source, the target of STORE and the target of STOREDIST, whichever option comes last."""
+    options = [word.upper() for word in arguments[:-1] if word.upper() in (b"STORE", b"STOREDIST")]
+    return len(theirs) == 3 and ours == [theirs[0], theirs[1 if options[-1] == b"STORE" else 2]]
+
+
 def expected_difference(arguments, a, b):
     """The name of the expected difference that these replies are, or None."""
     command = b" ".join(arguments).decode(errors="replace").upper()
     if command.startswith("XINFO ") and stream_info(_without_entries_read(a), _without_entries_read(b)):
         return ENTRIES_READ
-    if re.match(r"COMMAND GETKEYS\w* GEORADIUS", command) and a[0] == b[0] == "*" and len(b[1]) == 3 and b[1][::2] == a[1]:
+    if re.match(r"COMMAND GETKEYS\w* GEORADIUS", command) and a[0] == b[0] == "*" and _names_only_last_store(arguments, a[1], b[1]):
         return "only the last STORE names a key, as in Redis 8"
     for name, _, command_pattern, a_pattern, b_pattern in EXPECTED:
         if re.search(command_pattern, command, re.S) and re.search(a_pattern, text(a)) and re.search(b_pattern, text(b)):

@@ -4,6 +4,7 @@ fewer programs and lines, and printed as commands for cases/. The same seed give
 """
 
 import hashlib
+import os
 import random
 import sys
 import time
@@ -81,7 +82,9 @@ class ScriptTester(Tester):
 def test_programs(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)
-    tester = ScriptTester(Pair(options.server, options.reference, {"enable-debug-command": "yes"}))
+    # Redis 7.0 writes some doubles with one more digit. Only a long run returns such a double from a script.
+    reference = options.reference if options.rounds else os.environ.get("TESSERA_REDIS_7_2", options.reference)
+    tester = ScriptTester(Pair(options.server, reference, {"enable-debug-command": "yes"}))
     start = time.monotonic()
     rounds = failures = 0
     while (rounds < options.rounds) if options.rounds else (time.monotonic() < start + options.seconds):
