@@ -64,7 +64,7 @@ TEST_F(TransactionDriverTest, ReleasesAllLocksBeforeItTriesAgainOrFails) {
 }
 
 TEST_F(TransactionDriverTest, DoesNotQueueAgainAfterALongWaitForTheFirstLock) {
-  server.config.cluster_node_timeout = server.config.proxy_timeout_ms = 20;
+  server("CONFIG SET cluster-node-timeout 20 proxy-timeout 20");
   Send("MSET a 1 b 2");
   const int64_t until_us = MonotonicUs() + 30'000;
   server.loop.RunUntil([&] { return MonotonicUs() > until_us; });
