@@ -413,13 +413,6 @@ EXPECTED = [
         r"^-ERR (Invalid TCP |Copying to another database)",
     ),
     (
-        "COPY in a cluster of 7.2",
-        "7.2 refuses another database at once; 7.0 first finds the mistake in a later argument",
-        r"^COPY .* DB ([1-9]|1[0-5]) ",
-        r"^-ERR DB index is out of range",
-        r"^-ERR (syntax error|value is not an integer)",
-    ),
-    (
         "new in 7.2",
         "the reference does not know the command yet",
         r"^(WAITAOF|CLIENT (NO-TOUCH|SETINFO)|CLUSTER MYSHARDID)\b",
@@ -618,6 +611,15 @@ def _names_only_last_store(arguments, ours, theirs):
     """The reference lists the source, the target of STORE and the target of STOREDIST, whichever option comes last."""
     options = [word.upper() for word in arguments[:-1] if word.upper() in (b"STORE", b"STOREDIST")]
     return len(theirs) == 3 and ours == [theirs[0], theirs[1 if options[-1] == b"STORE" else 2]]
+
+
+def copy_has_two_mistakes(arguments, a, b):
+    """In a cluster, 7.2 refuses another database at once. 7.0 first finds the mistake in a later argument."""
+    return (
+        re.match(rb"COPY .* DB ([1-9]|1[0-5]) ", b" ".join(arguments).upper(), re.S) is not None
+        and text(a) == "-ERR DB index is out of range"
+        and text(b) in ("-ERR syntax error", "-ERR value is not an integer or out of range")
+    )
 
 
 def expected_difference(arguments, a, b):

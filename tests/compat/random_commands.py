@@ -174,6 +174,8 @@ class Tester:
         if command[0].upper() in (b"DBSIZE", b"RANDOMKEY") and "-" not in (a[0], b[0]):
             return None
         name = newer_redis.expected_difference(self.pair.version, command, a, b)
+        if self.pair.cluster and self.pair.version < (7, 2) and normalise.copy_has_two_mistakes(command, a, b):
+            name = "COPY in a cluster of 7.2"
         if name:
             self.expected[name] = self.expected.get(name, 0) + 1
             self.comparable &= command[0].upper() == b"OBJECT"
