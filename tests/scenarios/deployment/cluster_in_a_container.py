@@ -93,6 +93,21 @@ def test_it_acts_as_one_server_and_keeps_its_data(options):
     container.stop()
 
 
+def test_the_health_check_uses_a_given_address(options):
+    engine.require()
+    container = ClusterContainer(options.image or engine.image(options.server))
+    container.start([], ["cluster", "--shards", 1], publishes_nodes=False)
+
+    def check(*variables):
+        return container("env", *variables, "tessera-health", check=False)
+
+    unused_port = container.node_port + 2
+    equal(check("TESSERA_HOST=127.0.0.1", f"TESSERA_PORT={container.node_port}"), "PONG\n")
+    contains(check("TESSERA_HOST=127.0.0.1", f"TESSERA_PORT={unused_port}"), "no reply")
+    equal(check(f"TESSERA_PORT={unused_port}"), "PONG\n", "the port alone does not replace the shared port")
+    container.stop()
+
+
 @pytest.mark.parametrize("password", [None, "secret"])
 def test_every_tool_needs_only_port_6379(options, password):
     engine.require()
