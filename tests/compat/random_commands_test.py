@@ -65,6 +65,16 @@ def test_two_clusters(options):
     compare(options, options.rounds and max(1, options.rounds // 3), cluster=True)
 
 
+@pytest.mark.extended
+@pytest.mark.against("debian", "redis-7.2")
+@pytest.mark.parametrize("cluster", [False, True])
+def test_only_an_old_cluster_may_report_another_mistake_of_copy(options, cluster):
+    pair = Pair(options.server, options.reference, cluster=cluster)
+    replies = ("-", b"ERR DB index is out of range"), ("-", b"ERR syntax error")
+    difference = Tester(pair).compare_one(b"COPY {a}1 {a}2 DB 1 WRONG".split(), *replies)
+    assert (difference is None) == (cluster and pair.version < (7, 2))
+
+
 def compare(options, round_count, cluster):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)
