@@ -75,6 +75,16 @@ TEST_F(TransactionDriverTest, DoesNotQueueAgainAfterALongWaitForTheFirstLock) {
   EXPECT_TRUE(Output().starts_with("-CLUSTERDOWN "));
 }
 
+TEST_F(TransactionDriverTest, DoesNotBlameAShortScriptForASlowShard) {
+  Send("EVAL return{redis.call('GET','{b}other')} 2 a b");
+  Confirm(first, "READ", CopyBy({"DEL", "b"}));
+  Confirm(second, "READ", CopyBy({"DEL", "a"}));
+  Answer(first, "READ", fmt::format("-{}\r\n", transactions::kKeepsOthersWaiting));
+  Answer(first, "RELEASE", ":1\r\n");
+  Answer(second, "RELEASE", ":1\r\n");
+  EXPECT_EQ(Output(), "-CLUSTERDOWN The command was not executed: the script has waited too long for a shard\r\n");
+}
+
 TEST_F(TransactionDriverTest, AsksForADecisionWhoseReplyIsLost) {
   PrepareWrite();
   Expect(first, "DECIDE");

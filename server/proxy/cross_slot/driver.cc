@@ -118,6 +118,7 @@ class Driver final : public Operation {
     steps_.emplace(proxy_, client_.session(), *plan_, shards_);
     trial_ = {};
     trial_us_ = 0;
+    round_trips_ = 0;
     Continue();
   }
 
@@ -246,9 +247,19 @@ class Driver final : public Operation {
                                   [resume = Suspend([this] { Conclude(); })](const auto& /*responses*/) { resume(); });
   }
 
+  bool HasDoneLittleWork() const {
+    constexpr int64_t kFewRoundTrips = 32;
+    constexpr int64_t kShortRunUs = 100'000;
+    constexpr size_t kFewBytes = 1 << 20;
+    return round_trips_ <= kFewRoundTrips && trial_us_ <= kShortRunUs && steps_->received_bytes() <= kFewBytes;
+  }
+
   void Retry(const std::string& error) {
     Enter(State::kBetweenAttempts, {State::kStepping, State::kOnCopies});
     if (HasStoppedWaiting()) return EndWaiting();
+    // Smaller batches would not help such a script. Its client may send it again.
+    if (error == transactions::kKeepsOthersWaiting && HasDoneLittleWork())
+      return Fail(std::string(kNotExecuted).append("the script has waited too long for a shard"));
     const size_t loop_keys = plan_->ForgetKeysOfLoops();
     // A long loop would meet further locks.
     if (error == transactions::kLockedByOther && loop_keys >= kLongLoopKeys) {
@@ -321,6 +332,7 @@ class Driver final : public Operation {
   }
 
   void AskShards() {
+    ++round_trips_;
     if (const Error error = DurationRefusal()) return ContinueOnCopies(error);
     if (copies_->questions()[0].is_query) return SendQuery(copies_->questions()[0]);
     for (const Question& question : copies_->questions()) {
@@ -505,6 +517,7 @@ class Driver final : public Operation {
   Copies* copies_ = nullptr;  // during their run
   Copies::Result trial_;
   int64_t trial_us_ = 0;
+  int64_t round_trips_ = 0;  // during the run on copies
 };
 
 QueuedCommand Queued(const Request& request) { return {&request.row, {request.argv.begin(), request.argv.end()}}; }
