@@ -1,5 +1,11 @@
 cmake_minimum_required(VERSION 3.25)
-project(tessera VERSION 0.4.0 LANGUAGES CXX)
+
+# A compiler that the user names, or that the build directory already has, stays.
+option(TESSERA_PREFER_CLANG "Use Clang 19 if it is installed, because it compiles faster than GCC" OFF)
+if(TESSERA_PREFER_CLANG AND NOT CMAKE_CXX_COMPILER AND "$ENV{CXX}" STREQUAL "")
+  find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++ g++ clang++)
+endif()
+project(tessera VERSION 0.5.0 LANGUAGES CXX)
 
 set(TESSERA_VERSION "" CACHE STRING "The version of the server and the package, such as 1.2.3 or 1.2.3-rc1; empty for the project's")
 if(TESSERA_VERSION STREQUAL "")
@@ -24,12 +30,20 @@ option(TESSERA_LTO "Link-time optimisation of release builds; without it an edit
 
 include(server/base/processor/processor.cmake)
 
-# Every compiler has warnings of its own, and a new one must not stop a user's build. The tests run with GCC 12 on x86-64.
-set(tested_compiler OFF)
-if("${CMAKE_SYSTEM_PROCESSOR} ${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^x86_64 GNU 12\\.")
-  set(tested_compiler ON)
+# A warning must not stop a user's build. .ci/run and tests/release set the variable.
+option(TESSERA_WERROR "Treat warnings as errors" "$ENV{TESSERA_WERROR}")
+
+# The largest units need this much memory. Ninja keeps to a pool whatever -j says.
+set(megabytes_per_job 1500)
+if(TESSERA_SANITIZE)
+  set(megabytes_per_job 2500)
 endif()
-option(TESSERA_WERROR "Treat warnings as errors" ${tested_compiler})
+execute_process(COMMAND ${PROJECT_SOURCE_DIR}/conf/jobs ${megabytes_per_job} OUTPUT_VARIABLE jobs OUTPUT_STRIP_TRAILING_WHITESPACE
+                COMMAND_ERROR_IS_FATAL ANY)
+message(STATUS "Jobs that fit the cores and the memory: ${jobs}")
+set_property(GLOBAL PROPERTY JOB_POOLS machine=${jobs})
+set(CMAKE_JOB_POOL_COMPILE machine)
+set(CMAKE_JOB_POOL_LINK machine)
 
 # Only a new build directory looks for ccache. In an existing one, a new launcher would compile everything again.
 find_program(CCACHE ccache)
@@ -46,18 +60,16 @@ endif()
 # GCC spends a tenth of its time on collecting garbage. With this it waits until a unit has used about 800 MB.
 add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=400000>)
 add_compile_options(-Wall -Wextra $<$<BOOL:${TESSERA_WERROR}>:-Werror> -Wno-missing-field-initializers -fno-omit-frame-pointer)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  add_compile_options(-Wno-deprecated-declarations)  # Clang reports a call inside std::stable_sort of GCC 12's library
+  add_compile_options("SHELL:-Xclang -fno-pch-timestamp")  # ccache may supply a header that is older than its sources
+endif()
 if(TESSERA_SANITIZE)
-  add_compile_options(-fsanitize=${TESSERA_SANITIZE} -fno-sanitize-recover=all)
-  add_link_options(-fsanitize=${TESSERA_SANITIZE})
-  # The preset asan uses -Og, which compiles faster with sanitizers than -O0 and -O1. At that level GCC cannot inline what xxHash
-  # forces it to, and it warns falsely of uninitialised variables. The release build keeps that warning.
-  add_compile_options(-DXXH_NO_INLINE_HINTS $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
-  if(TESSERA_SANITIZE MATCHES thread)
-    # Asio's fences only accompany its mutexes, which the sanitizer does see.
-    add_compile_options(-Wno-tsan)
-  endif()
+  include(tests/sanitizers.cmake)
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND TESSERA_LTO)
   set(CMAKE_INTERPROCEDURAL_OPTIMIZATION ON)
+  list(TRANSFORM CMAKE_CXX_COMPILE_OPTIONS_IPO REPLACE -flto=auto -flto)  # auto would start one job for each core
+  add_link_options($<$<CXX_COMPILER_ID:GNU>:-flto=${jobs}> $<$<CXX_COMPILER_ID:Clang>:-flto-jobs=${jobs}>)
   add_compile_options(-fno-plt)  # saves a jump in each call of memcpy, memcmp and the allocator
 endif()
 
@@ -87,6 +99,18 @@ else()
 endif()
 
 include_directories(${PROJECT_SOURCE_DIR})
+
+# Parsing headers is a third of the compile time, so targets with the same options share a precompiled header. The first of the
+# targets owns the header, and the others then depend on it.
+function(share_precompiled_headers targets)  # further headers...
+  list(POP_FRONT targets owner)
+  target_precompile_headers(${owner} PRIVATE <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deque> <functional> <map> <memory>
+                            <optional> <random> <set> <span> <string> <string_view> <unordered_map> <utility> <vector> ${ARGN})
+  foreach(target IN LISTS targets)
+    target_precompile_headers(${target} REUSE_FROM ${owner})
+  endforeach()
+  set_target_properties(${owner} ${targets} PROPERTIES DEFINE_SYMBOL "")  # it would differ from the header's
+endfunction()
 
 add_subdirectory(protocol)
 add_subdirectory(cluster)

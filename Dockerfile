@@ -4,7 +4,7 @@
 #
 # --build-arg PACKAGE=FILE takes a Debian package that is built already from the build context instead of compiling.
 
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 
 FROM debian:bookworm-slim AS build
 ARG PACKAGE=
@@ -17,7 +17,7 @@ ARG VERSION
 RUN set -eu; \
     if [ -z "$PACKAGE" ]; then \
       cmake --preset release -DCMAKE_CXX_FLAGS_RELEASE=-O2 -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=$VERSION"; \
-      cmake --build build/release --target deb; \
+      conf/with-jemalloc cmake --build build/release --target deb; \
       PACKAGE=$(echo build/release/*.deb); \
     fi; \
     mv "$PACKAGE" /tessera.deb

@@ -62,41 +62,43 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS tools/*.cc)
 list(FILTER sources EXCLUDE REGEX "/tools/(main|cli/command_line)\\.cc$")
 target_sources(server_tools PRIVATE ${sources})
 target_link_libraries(server_tools PUBLIC server_parts)
-# The tools spend their time in the other libraries, so the first build saves some seconds here.
-if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1")
-  target_compile_options(server_tools PRIVATE -Og)
+# The tools spend their time in the other libraries, so the first build does not optimise them.
+if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1" OR TESSERA_SANITIZE STREQUAL thread)
+  target_compile_options(server_tools PRIVATE -O0)
+endif()
+# Clang inlines as much at -O1 as at -O2. Inlining less saves a sixth of its time, in libraries that simple requests hardly use.
+if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  set_property(TARGET tessera_cluster server_config server_cluster server_metrics server_types server_search server_search_engine
+               APPEND PROPERTY COMPILE_OPTIONS "SHELL:-mllvm -inline-threshold=15" "SHELL:-mllvm -inlinehint-threshold=40")
 endif()
 add_library(server_command_line tools/main.cc tools/cli/command_line.cc)
 target_link_libraries(server_command_line PRIVATE server_tools CLI11::CLI11)
 target_compile_options(server_command_line PRIVATE -O0)  # CLI11 runs once, and takes long to optimise
 
-# Parsing headers is a third of the compile time, so the libraries share two precompiled headers. The lowest library of each
-# list owns the header, because the others then depend on it.
-set(standard_headers <fmt/format.h> <algorithm> <charconv> <chrono> <cmath> <deque> <functional> <map> <memory> <optional> <random>
-                     <set> <span> <string> <string_view> <unordered_map> <utility> <vector>)
-set(upper_libraries server_commands server_types server_search server_frontend server_tools server_parts)
-if(BUILD_SHARED_LIBS)
-  list(APPEND upper_libraries server_requests server_proxy)
+# The lower libraries share the standard headers, and the upper ones also the server's own. Only Clang gains from precompiling
+# nearly all of those, because it instantiates their templates there.
+set(upper_headers commands/data.h commands/specs.h commands/table.h)
+set(ascending server_parts ${below})
+list(REVERSE ascending)
+list(FILTER ascending INCLUDE REGEX ^server_)
+list(REMOVE_ITEM ascending server_vectors)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  list(APPEND upper_headers <filesystem> <fmt/ranges.h> parts.h cluster/cluster_shell.h cluster/settings/settings_shell.h
+       execution/command_accounting.h replication/replication.h scripting/scripts.h values/value_builder.h)
+  list(FIND ascending server_net index)
+  math(EXPR index "${index} + 1")
+else()
+  list(FIND ascending server_commands index)
 endif()
-set(lower_libraries ${below})
-list(REVERSE lower_libraries)
-list(FILTER lower_libraries INCLUDE REGEX ^server_)
-list(REMOVE_ITEM lower_libraries ${upper_libraries} server_vectors)
-list(APPEND lower_libraries scripting_lua51 scripting_luajit server_search_engine)
-function(share_precompiled_headers libraries)
-  list(POP_FRONT libraries owner)
-  target_precompile_headers(${owner} PRIVATE ${ARGN})
-  foreach(library IN LISTS libraries)
-    target_precompile_headers(${library} REUSE_FROM ${owner})
-  endforeach()
-  set_target_properties(${owner} ${libraries} PROPERTIES DEFINE_SYMBOL "")  # it would differ from the header's
-endfunction()
-share_precompiled_headers("${lower_libraries}" ${standard_headers})
-share_precompiled_headers("${upper_libraries}" ${standard_headers} commands/data.h commands/specs.h commands/table.h)
+list(SUBLIST ascending 0 ${index} lower_libraries)
+list(SUBLIST ascending ${index} -1 upper_libraries)
+share_precompiled_headers("${lower_libraries};scripting_lua51;scripting_luajit;server_search_engine")
+share_precompiled_headers("${upper_libraries}" ${upper_headers})
 
 add_executable(tessera-server main.cc)
 if(NOT BUILD_SHARED_LIBS)  # a header that is compiled for a shared library does not suit a program
-  target_precompile_headers(tessera-server REUSE_FROM server_commands)
+  list(GET upper_libraries 0 owner)
+  target_precompile_headers(tessera-server REUSE_FROM ${owner})
 endif()
 # The linker keeps the first copy that it sees of each inline function and template. The tools are less optimised than the server,
 # so all of the server's libraries are named before them. Left to itself, CMake would put a library after those that use it.

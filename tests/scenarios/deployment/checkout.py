@@ -1,4 +1,4 @@
-"""What a checkout does on other people's machines: installing packages, line endings, and the version of a release."""
+"""What a checkout does on other people's machines: installing packages, choosing the number of jobs, line endings, and the version of a release."""
 
 import os
 import re
@@ -27,7 +27,7 @@ PROGRAMS |= dict.fromkeys(("update-rc.d", "invoke-rc.d", "deb-systemd-helper", "
 DEBIAN = "ID=debian VERSION_ID=13"
 
 
-def install_packages(directory, system, changed_programs):
+def install_packages(directory, system, changed_programs, sections=("test",)):
     """Runs the script with imitations of the system's programs. Returns its result, and their calls."""
     for name in ("bash", "env", "true", "dirname", "grep", "uname"):
         (directory / name).symlink_to(shutil.which(name))
@@ -38,7 +38,7 @@ def install_packages(directory, system, changed_programs):
     (directory / "os-release").write_text(system)
     (directory / "calls").touch()
     environment = {"PATH": directory, "HOME": directory, "TESSERA_OS_RELEASE": directory / "os-release"}
-    result = subprocess.run([f"{ROOT}/conf/install-packages", "test"], env=environment, capture_output=True, text=True)
+    result = subprocess.run([f"{ROOT}/conf/install-packages", *sections], env=environment, capture_output=True, text=True)
     return result, (directory / "calls").read_text().splitlines()
 
 
@@ -62,6 +62,58 @@ def test_an_unsuitable_machine_gets_one_sentence(tmp_path, system, programs, nee
     equal((result.returncode, calls, result.stdout, result.stderr.count("\n")), (1, [], "", 1))
     contains(result.stderr, needed)
     contains(result.stderr, "docker build")
+
+
+ONLY_GCC = '[ "$4" = g++ ] && echo install ok installed'
+
+
+def test_clang_is_installed_beside_gcc_although_apt_had_no_lists(tmp_path):
+    apt_cache = 'grep -q update "$HOME/calls" && echo "Candidate: 1:19"'
+    _, calls = install_packages(tmp_path, DEBIAN, {"dpkg-query": ONLY_GCC, "apt-cache": apt_cache, "apt-get": RECORD}, ["quick", "client"])
+    equal(calls[-1].split()[-2:], ["clang-19", "redis-tools"])
+
+
+@pytest.mark.parametrize(
+    "programs", [{"apt-cache": "echo Candidate: 1:19", "sudo": None}, {"apt-cache": "true"}], ids=["no sudo", "no package"]
+)
+def test_gcc_is_enough_where_clang_cannot_be_installed(tmp_path, programs):
+    result, calls = install_packages(tmp_path, DEBIAN, {"dpkg-query": ONLY_GCC, **programs}, ["quick"])
+    equal((result.returncode, calls), (0, []))
+
+
+V1, V2 = "4:memory:/outer/inner\n3:cpuset:/\n1:cpu,cpuacct:/outer/inner", "0::/outer/inner"
+
+
+@pytest.mark.parametrize("available_gb, cgroups, files, jobs", [
+    (64, V2, {}, 16),
+    (4, V2, {}, 4),
+    (64, V2, {"outer/inner/memory.max": "max", "outer/inner/cpu.max": "max 100000"}, 16),
+    (64, V2, {"outer/inner/memory.max": 8 << 30, "outer/memory.max": 3 << 30}, 3),
+    (2, V2, {"outer/inner/memory.max": 8 << 30}, 2),
+    (64, "0::/", {"memory.max": 100 << 20}, 1),
+    (64, "0::/", {"cpu.max": "250000 100000"}, 3),
+    (64, V1, {"memory/memory.limit_in_bytes": 9223372036854771712, "cpu,cpuacct/cpu.cfs_quota_us": -1, "cpu,cpuacct/cpu.cfs_period_us": 100000}, 16),
+    (64, V1, {"memory/memory.limit_in_bytes": 5 << 30}, 5),
+    (64, V1, {"cpu,cpuacct/outer/cpu.cfs_quota_us": 200000, "cpu,cpuacct/outer/cpu.cfs_period_us": 100000}, 2),
+])  # fmt: skip
+def test_jobs_follow_the_memory_and_the_limits_of_a_container(tmp_path, available_gb, cgroups, files, jobs):
+    files = {f"sys/fs/cgroup/{name}": text for name, text in files.items()}
+    for name, text in {"proc/meminfo": f"MemAvailable: {available_gb << 20} kB", "proc/self/cgroup": cgroups, **files}.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    sixteen_cores = "OMP_NUM_THREADS=16"  # nproc reports this number
+    equal(run(["env", "-i", sixteen_cores, f"TESSERA_SYSTEM_ROOT={tmp_path}", f"{ROOT}/conf/jobs", 1024]), f"{jobs}\n")
+
+
+@pytest.mark.extended
+def test_a_build_keeps_to_the_jobs_and_ignores_warnings(tmp_path):
+    environment = ["env", "-C", ROOT, "-u", "TESSERA_WERROR", "TESSERA_CORES=16", "TESSERA_MEMORY_MB=3000"]
+    run([*environment, "cmake", "--preset", "release", "-B", tmp_path], timeout_s=600)
+    contains((tmp_path / "CMakeFiles/rules.ninja").read_text(), "pool machine\n  depth = 2\n")
+    steps = (tmp_path / "build.ninja").read_text()
+    equal({"pool = machine" in step for step in steps.split("\nbuild ") if re.match(r".*: CXX_", step)}, {True})
+    equal(set(re.findall(r"-flto(?:-jobs)?=(auto|\d+)", steps)), {"2"})
+    assert "-Werror" not in steps
 
 
 def test_a_checkout_on_windows_keeps_its_line_endings(tmp_path):
