@@ -1,20 +1,24 @@
 # The tests that are written in C++. pytest finds those in Python (pytest.ini).
-# tests/run runs those without the label `extended` in the preset quick. With --all, it runs those with the label `seeds` in the
-# preset release, and all others in the preset asan. Those with the label `compiles` end before the tests that depend on time start.
-# The stages of --all call tests/lint themselves; its entry here serves `tests/run --all lint`. COST says which tests start first.
+# tests/run selects them by their labels:
+#   unit      tests/run runs it in the preset quick, and CI repeats it in the preset asan
+#   sample    only tests/run runs it: a few of the simulator's seeds
+#   slow      CI runs it in the preset quick: the unit tests whose name begins with SLOW_, which are slow or measure time
+#   seeds     CI runs it in the preset quick: the simulator's seeds
+#   fuzz      CI runs it in the preset asan
+#   threads   CI runs it in the preset tsan
+#   compiles  CI runs it before the tests that depend on time
+#   lint      only for `tests/run --all lint`, because the stages call tests/lint themselves
+# COST says which tests start first.
 
-# The tests' own code takes longer to compile than to run. With sanitizers, -O0 compiles no faster, and its copies of inline functions
-# would replace the optimised ones of the shared libraries.
-if(NOT TESSERA_SANITIZE)
-  add_compile_options(-O0)
-endif()
+# The tests' own code takes longer to compile than to run.
+add_compile_options(-O0)
 # Each unit instantiates the same templates again, so the units are as large as about 1 GB of memory allows.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 36)
 
 add_test(NAME lint COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint)
-set_tests_properties(lint PROPERTIES LABELS "extended;lint" COST 1000 TIMEOUT 1800)
+set_tests_properties(lint PROPERTIES LABELS lint COST 1000 TIMEOUT 1800)
 
-# One test program per folder of sources; each is one CTest entry.
+# One test program per folder of sources; it has one CTest entry, and another for its slow tests.
 add_custom_target(unit_tests)
 function(tessera_test name)
   cmake_parse_arguments(T "" "" "LIBS" ${ARGN})
@@ -23,7 +27,11 @@ function(tessera_test name)
     add_executable(${name}_tests ${sources})
     target_link_libraries(${name}_tests PRIVATE ${T_LIBS} GTest::gtest GTest::gtest_main)
     add_dependencies(unit_tests ${name}_tests)
-    add_test(NAME ${name} COMMAND ${name}_tests)
+    set(unit_programs ${unit_programs} ${name}_tests PARENT_SCOPE)
+    add_test(NAME ${name} COMMAND ${name}_tests --gtest_filter=-*.SLOW_*)
+    set_tests_properties(${name} PROPERTIES LABELS unit)
+    add_test(NAME ${name}/slow COMMAND ${name}_tests --gtest_filter=*.SLOW_*)
+    set_tests_properties(${name}/slow PROPERTIES LABELS slow)
   endif()
 endfunction()
 
@@ -44,10 +52,29 @@ tessera_test(search LIBS server_search_engine)
 tessera_test(types LIBS server_search)
 add_subdirectory(docs)
 
-# The processor-specific code, cross-compiled and emulated. tests/long does the same with the whole server.
+# The files of unit tests that start threads. Compiling all others with ThreadSanitizer would find nothing.
+if(TESSERA_SANITIZE STREQUAL thread)
+  file(GLOB sources CONFIGURE_DEPENDS */*_test.cc)
+  add_executable(threads_tests)
+  foreach(source IN LISTS sources)
+    file(STRINGS ${source} uses REGEX "std::j?thread|Spawn(Thread|Task)|DiskThread|IoThreads|LazyFree|RdbRecords")
+    if(uses AND NOT source MATCHES crash_report_test)  # the sanitizer would report its deliberate crashes
+      cmake_path(GET source PARENT_PATH folder)
+      cmake_path(GET folder FILENAME group)
+      target_sources(threads_tests PRIVATE ${source})
+      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+    endif()
+  endforeach()
+  set_target_properties(threads_tests PROPERTIES UNITY_BUILD_MODE GROUP)
+  target_link_libraries(threads_tests PRIVATE server_parts GTest::gtest GTest::gtest_main)
+  add_test(NAME threads COMMAND threads_tests)
+  set_tests_properties(threads PROPERTIES LABELS threads)
+endif()
+
+# The processor-specific code, cross-compiled and emulated. tests/release does the same with the whole server.
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   add_test(NAME processor/arm64 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/processor/cross-check ${TESSERA_ARM64_OPTIONS})
-  set_tests_properties(processor/arm64 PROPERTIES LABELS "extended;compiles" SKIP_RETURN_CODE 77)
+  set_tests_properties(processor/arm64 PROPERTIES LABELS compiles SKIP_RETURN_CODE 77)
 endif()
 
 # The cluster on virtual time (sim/README.md). Optimised in every build: a run is a few hundred thousand steps.
@@ -65,7 +92,11 @@ endif()
 target_link_libraries(sim PRIVATE tessera_sim ${TESSERA_ALLOCATOR_LIBRARY})
 add_dependencies(unit_tests sim)
 tessera_test(sim LIBS tessera_sim)
-set_tests_properties(sim store PROPERTIES COST 500)
+list(REMOVE_ITEM unit_programs processor_tests)  # it has options of its own
+share_precompiled_headers("${unit_programs}" <filesystem> <gtest/gtest.h>)
+set_tests_properties(sim/slow store/slow PROPERTIES COST 500)
+add_test(NAME sim_sample COMMAND sim --shape any --seed 1 --seeds 140 --keep-going)
+set_tests_properties(sim_sample PROPERTIES LABELS sample COST 1000)
 # Every rare branch must be reached, for which some hundreds of runs are needed.
 add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 800 --keep-going --require-branches)
 add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-going)
@@ -76,19 +107,23 @@ add_test(NAME sim_shrink_with_dead_replica COMMAND sim --shape any --seed 100206
 add_test(NAME sim_large_shape COMMAND sim --shape declared --nodes 100 --seed 2)
 set_tests_properties(sim_large_shape PROPERTIES LABELS seeds COST 1000)
 add_test(NAME sim_sick_nodes COMMAND sim --sick --seed 1 --seeds 150 --keep-going)
+add_test(NAME sim_sync COMMAND sim --sync --seed 1 --seeds 200 --keep-going)
 add_test(NAME sim_large COMMAND sim --nodes 100 --seed 1 --seeds 4 --keep-going)
 add_test(NAME sim_lost_hosts COMMAND sim --hosts --seed 1 --seeds 80 --keep-going)
-set_tests_properties(sim_lives sim_groups sim_all_voters sim_zones sim_shapes sim_sick_nodes sim_large sim_lost_hosts
+set_tests_properties(sim_lives sim_groups sim_all_voters sim_zones sim_shapes sim_sick_nodes sim_large sim_lost_hosts sim_sync
                      sim_shrink_with_dead_replica PROPERTIES LABELS seeds COST 1000)
 
 # Fuzz targets with the seeded driver (fuzz/fuzz.h). One line each.
 add_custom_target(fuzzers)
+add_library(fuzz_driver OBJECT fuzz/driver.cc)
+target_link_libraries(fuzz_driver PRIVATE server_base)
 function(tessera_fuzz name rounds)
-  add_executable(fuzz_${name} fuzz/${name}_fuzz.cc fuzz/driver.cc)
-  target_link_libraries(fuzz_${name} PRIVATE ${ARGN})
+  add_executable(fuzz_${name} fuzz/${name}_fuzz.cc)
+  target_link_libraries(fuzz_${name} PRIVATE fuzz_driver ${ARGN})
+  set(fuzz_programs ${fuzz_programs} fuzz_${name} PARENT_SCOPE)
   add_dependencies(fuzzers fuzz_${name})
   add_test(NAME fuzz_${name} COMMAND fuzz_${name} --seed 1 --rounds ${rounds})
-  set_tests_properties(fuzz_${name} PROPERTIES LABELS extended)
+  set_tests_properties(fuzz_${name} PROPERTIES LABELS fuzz)
 endfunction()
 tessera_fuzz(message 20000 tessera_cluster)
 tessera_fuzz(settings 20000 tessera_cluster)
@@ -111,3 +146,4 @@ tessera_fuzz(search_query 2000 server_search_engine)
 tessera_fuzz(shape 2000 server_search_engine)
 tessera_fuzz(redis_conf 10000 server_config)
 tessera_fuzz(acl_rules 10000 server_acl)
+share_precompiled_headers("fuzz_driver;${fuzz_programs}" support/command_fixture.h)

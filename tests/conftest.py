@@ -3,6 +3,7 @@
 import ast
 import json
 import os
+import random
 import sys
 import types
 from collections.abc import Generator, Iterator
@@ -13,6 +14,7 @@ from xml.etree import ElementTree
 import pytest
 
 from support import containers, ports, process
+from support.journal import Journal
 from support.scenario import DEFAULT_SERVER, program_from, resolve
 
 _PEER_VARIABLES = {
@@ -25,6 +27,7 @@ _PEER_VARIABLES = {
 _AMOUNTS = {"backups", "batches", "damages", "entries", "keys", "loops", "megabytes", "moves", "programs", "rounds", "seconds", "seeds"}
 # Set in the process of a test with the marker in_child. It holds the test's options.
 _CHILD_OPTIONS = "TESSERA_TEST_CHILD_OPTIONS"
+_IMPLIED_MARKERS = {"heavy": "release", "release": "extended", "containers": "extended", "timed": "extended"}  # applied in this order
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -35,6 +38,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--set", action="append", default=[], metavar="NAME=VALUE", help="change an entry of SETTINGS in the file of the test")
     add("--long", action="store_true", help="run the long forms")
     add("--scale", type=float, default=1, help="multiplies the rounds and times of the long forms")
+    add("--heavy", action="store_true", help="include the tests with the marker heavy")
+    add("--journal", type=Path, metavar="FOLDER", help="record each result there at once, and leave out the tests that have one")
+    add("--inventory", type=Path, metavar="FILE", help="write the tests and their markers to this file, as JSON")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.journal:
+        config.pluginmanager.register(Journal(config))
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -46,7 +57,9 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def _is_selected(item: pytest.Function, config: pytest.Config) -> bool:
     if config.option.match and not any(word in item.nodeid for word in config.option.match):
         return False
-    return bool(item.get_closest_marker("long_form")) if config.option.long else not item.get_closest_marker("long_only")
+    if config.option.long:
+        return bool(item.get_closest_marker("long_form"))
+    return not item.get_closest_marker("long_only") and (config.option.heavy or not item.get_closest_marker("heavy"))
 
 
 def _changed_settings(config: pytest.Config) -> dict[str, Any]:
@@ -72,11 +85,19 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Func
             item.add_marker(pytest.mark.timeout(0), append=False)
         if "options" not in item.fixturenames:
             item.add_marker(pytest.mark.no_server)
-        if item.get_closest_marker("containers"):
-            item.add_marker(pytest.mark.extended)
+        for marker, implied in _IMPLIED_MARKERS.items():
+            if item.get_closest_marker(marker):
+                item.add_marker(implied)
+        if heavy := item.get_closest_marker("heavy"):
+            item.add_marker(pytest.mark.xdist_group(heavy.args[0]))
+            item.add_marker(pytest.mark.timeout(3 * 3600))  # a build gets only the CPU time that the other tests leave
+        elif item.get_closest_marker("containers"):
             item.add_marker(pytest.mark.xdist_group("containers"))
-    # The tests in containers take the longest as a group, so they start first.
-    items.sort(key=lambda item: not item.get_closest_marker("containers"))
+    # The groups take the longest, so they start first.
+    items.sort(key=lambda item: not item.get_closest_marker("xdist_group"))
+    if config.option.inventory:
+        markers = {item.nodeid: {mark.name: mark.args for mark in reversed(list(item.iter_markers()))} for item in items}
+        config.option.inventory.write_text(json.dumps(markers, default=str))
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Function]) -> list[str]:
@@ -107,6 +128,9 @@ def options(request: pytest.FixtureRequest, reference: str) -> types.SimpleNames
             if name in _AMOUNTS and value:
                 value = max(int(value * given.scale), min(value, settings[name] or 1))  # never less than the short form
             settings[name] = value
+        if "seed" in settings and "seed" not in _changed_settings(request.config):
+            settings["seed"] = random.randrange(10**9)
+            print(f"to repeat this run, add --set=seed={settings['seed']}")
     return types.SimpleNamespace(server=resolve(given.server), reference=reference, **settings | _changed_settings(request.config))
 
 

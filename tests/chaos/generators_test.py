@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from chaos.arguments import DATABASES
 from chaos.commands import SENT_BY_EVENT, SENT_BY_SERVERS, TEMPLATES, write_commands
 from chaos.events import EVENTS
@@ -19,6 +21,7 @@ def test_every_write_command_has_a_generator(options):
     equal(set(SENT_BY_EVENT.values()) - set(EVENTS), set(), "events that do not exist")
 
 
+@pytest.mark.extended
 def test_every_generator_changes_data(options):
     server = Server(options.server).start()
     vocabulary = Vocabulary(server, databases=DATABASES)

@@ -2,7 +2,6 @@
 
 import itertools
 import os
-import random
 import subprocess
 import sys
 import time
@@ -11,11 +10,11 @@ import pytest
 
 from chaos.events import EVENTS
 from chaos.run import SKIPPED
-from support.builds import build_server
+from support.builds import build
 from support.scenario import ROOT, Skip
 
 SETTINGS = {
-    "seed": None,  # of the first run of a long form; None for a new one
+    "seed": 1,  # of the first run of a long form
     "rounds": 15,  # events in each run of a long form
     "seconds": None,  # no run begins after this time
 }
@@ -26,6 +25,7 @@ RUNS = {
     " --events change-of-shape lost-replica-in-shrink drain backup-and-restore copy-through-failover",
     "standalone": f"--seed 2 --shape standalone --events {BRIEF_EVENTS} lasting-hung-disk",
     "group": "--seed 3 --shape group --events primary-dies lost-aof rolling-restart isolate-primary shared-settings-while-down",
+    "all-voters": "--seed 7 --shape all-voters --events primary-dies rolling-restart",
     "hosts": "--seed 5 --shape cluster --set shards=5 replicas=1 --events lost-host",
     "redis": "--seed 10 --shape cluster --peer redis",
     "valkey": "--seed 10 --shape cluster --peer valkey",
@@ -52,7 +52,7 @@ def check(done):
     assert done.returncode == 0
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.timeout(2700)
 @pytest.mark.parametrize("name", RUNS)
 @pytest.mark.timed
@@ -60,7 +60,7 @@ def test_run(options, name):
     check(run(options, RUNS[name]))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("role", FULL_RUNS)
 @pytest.mark.timed
 @pytest.mark.xdist_group("full-memory")  # together they would starve the other runs
@@ -68,8 +68,17 @@ def test_run_with_full_memory(options, role):
     check(run(options, f"--full {role} {FULL_RUNS[role]}"))
 
 
+@pytest.mark.extended
+@pytest.mark.threads
+def test_short_run_with_all_threads(options, monkeypatch):
+    """The short form of test_run_under_thread_sanitizer."""
+    monkeypatch.setenv("TESSERA_TEST_PATIENCE_S", "600")
+    check(run(options, f"--seed 2 --shape standalone --set io_threads=8 compacts=1 offloads=1 --events {BRIEF_EVENTS} --rounds 3"))
+
+
+@pytest.mark.seeded
 @pytest.mark.long_only
-@pytest.mark.long_form(10, seed=7, rounds=100)
+@pytest.mark.long_form(10, rounds=100)
 @pytest.mark.parametrize("role", FULL_RUNS)
 def test_many_events_with_full_memory(options, role):
     check(run(options, f"--full {role} --seed {options.seed} --rounds {options.rounds}"))
@@ -82,14 +91,16 @@ def test_full_memory_with_five_gigabytes(options, monkeypatch):
     check(run(options, "--full tiered --seed 1 --maxmemory-mb 176"))
 
 
+@pytest.mark.seeded
 @pytest.mark.long_only
-@pytest.mark.long_form(10, seed=7, rounds=100)
+@pytest.mark.long_form(10, rounds=100)
 def test_many_events_in_a_group(options):
     check(run(options, f"--shape group --seed {options.seed} --rounds {options.rounds}"))
 
 
+@pytest.mark.seeded
 @pytest.mark.long_only
-@pytest.mark.long_form(10, seed=7, rounds=70)
+@pytest.mark.long_form(10, rounds=70)
 def test_many_events_with_all_voters(options):
     check(run(options, f"--shape all-voters --seed {options.seed} --rounds {options.rounds}"))
 
@@ -103,20 +114,21 @@ def test_run_under_thread_sanitizer(options, monkeypatch, name, offloads):
         # Under this sanitizer, one write of 15 MB can take longer than the usual node timeout of these runs.
         monkeypatch.setenv("TESSERA_TEST_NODE_TIMEOUT_MS", "15000")
     monkeypatch.setenv("TESSERA_TEST_PATIENCE_S", "600")
-    options.server = build_server("tsan")
+    options.server = build("tsan", "server/tessera-server")
     compacts = int(name == "standalone")  # six such nodes would need more than two cores
     check(run(options, f"{RUNS[name]} --set io_threads=8 compacts={compacts} offloads={offloads} --rounds {options.rounds}"))
 
 
+@pytest.mark.seeded
 @pytest.mark.long_only
 @pytest.mark.long_form(60, seconds=3600)
 def test_an_hour_of_seeds(options):
     """It goes on after a failure."""
     deadline, failed = time.monotonic() + options.seconds, []
-    first = options.seed if options.seed is not None else random.randrange(10**9)
-    for seed, peer in zip(itertools.count(first), itertools.cycle(PEERS_IN_TURN)):
+    for seed in itertools.count(options.seed):
         if time.monotonic() >= deadline:
             break
+        peer = PEERS_IN_TURN[seed % len(PEERS_IN_TURN)]
         done = run(options, f"--seed {seed} {peer} --rounds {options.rounds}")
         if done.returncode in (0, SKIPPED):
             print(f"seed {seed} {peer}: {done.stdout.strip().splitlines()[-1]}", flush=True)

@@ -101,6 +101,7 @@ def events_by_key(client, subscriber):
     return events
 
 
+@pytest.mark.seeded
 @pytest.mark.long_form(5, requests=30_000)
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_random_requests(options, protocol):

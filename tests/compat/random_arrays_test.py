@@ -136,6 +136,7 @@ def difference(pair, protocol, commands):
             client.close()
 
 
+@pytest.mark.release
 @pytest.mark.against("redis-8")
 def test_random_commands(options):
     pair = Pair(options.server, options.reference, {"enable-debug-command": "yes"})

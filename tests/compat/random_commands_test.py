@@ -26,18 +26,24 @@ def test_a_few_rounds(options):
     compare(options, 100, cluster=False)
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 def test_with_every_value_compressed(options, monkeypatch):
     monkeypatch.setenv("TESSERA_TEST_COMPRESSION", "yes")
     compare(options, options.rounds // 10, cluster=False)
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 def test_with_every_value_on_disk(options, monkeypatch):
     monkeypatch.setenv("TESSERA_TEST_TIERING", "yes")
     compare(options, options.rounds // 20, cluster=False)
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 @pytest.mark.parametrize("form", ["OFFLOAD", "COMPRESSION", "TIERING"])
 def test_with_every_command_offloaded(options, monkeypatch, form):
@@ -46,6 +52,8 @@ def test_with_every_command_offloaded(options, monkeypatch, form):
     compare(options, options.rounds // 40, cluster=form == "OFFLOAD")
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 @pytest.mark.parametrize("cluster", [False, True])
 def test_with_reads_on_io_threads(options, monkeypatch, cluster):
@@ -53,14 +61,16 @@ def test_with_reads_on_io_threads(options, monkeypatch, cluster):
     compare(options, options.rounds // 60, cluster)
 
 
-@pytest.mark.extended
-@pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
+@pytest.mark.release
+@pytest.mark.seeded
+@pytest.mark.long_form(30, rounds=None, seconds=1800)
 def test_two_servers(options):
     compare(options, options.rounds, cluster=False)
 
 
-@pytest.mark.extended
-@pytest.mark.long_form(30, seed=None, rounds=None, seconds=1800)
+@pytest.mark.release
+@pytest.mark.seeded
+@pytest.mark.long_form(30, rounds=None, seconds=1800)
 def test_two_clusters(options):
     compare(options, options.rounds and max(1, options.rounds // 3), cluster=True)
 

@@ -29,8 +29,9 @@ def texts_of(client, scores):
     return client.ok("ZMSCORE", "z", *range(len(scores)))
 
 
+@pytest.mark.seeded
 @pytest.mark.against("redis-7.2")
-@pytest.mark.long_form(1, seed=7, batches=2000)
+@pytest.mark.long_form(1, batches=2000)
 def test_texts(options):
     clients = [Server(binary).start().client() for binary in (options.server, options.reference)]
     rng = random.Random(options.seed)

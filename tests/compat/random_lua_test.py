@@ -92,8 +92,9 @@ def report(servers, number, lines, found):
         print(f"  {name:9} {str(reply)[:1500]}", flush=True)
 
 
+@pytest.mark.seeded
 @pytest.mark.against("redis-7.2")
-@pytest.mark.long_form(3, seed=7, programs=100_000)
+@pytest.mark.long_form(3, programs=100_000)
 def test_programs(options):
     servers = Servers([options.server, options.reference])
     differing, completed = [], 0

@@ -19,7 +19,7 @@ from support.process import Server
 from support.scenario import version_of
 from support.wait import eventually
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.release
 SETTINGS = {
     "seed": 1,  # None for a new one, which is printed
     "rounds": 150,  # for each of the pairs
@@ -72,7 +72,8 @@ class Replicated:
         self.replica.kill()
 
 
-@pytest.mark.long_form(20, seed=None, rounds=None, seconds=300)
+@pytest.mark.seeded
+@pytest.mark.long_form(20, rounds=None, seconds=300)
 def test_replicas_hold_the_same(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)

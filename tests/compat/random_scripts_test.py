@@ -78,7 +78,8 @@ class ScriptTester(Tester):
             return f"a reply that is none: {error}", None
 
 
-@pytest.mark.long_form(15, seed=None, rounds=None, seconds=900, programs=100)
+@pytest.mark.seeded
+@pytest.mark.long_form(15, rounds=None, seconds=900, programs=100)
 def test_programs(options):
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}", flush=True)

@@ -456,7 +456,8 @@ def test_stories(options, stories, cluster):
     assert not any(differences), "\n".join(filter(None, differences))
 
 
-@pytest.mark.long_form(15, seed=None, rounds=1000)
+@pytest.mark.seeded
+@pytest.mark.long_form(15, rounds=1000)
 def test_random_stories(options):
     sides = sides_of(options, cluster=False)
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)

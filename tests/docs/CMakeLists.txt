@@ -5,3 +5,4 @@ add_dependencies(unit_tests generate_reference)
 add_custom_target(reference COMMAND generate_reference write ${PROJECT_SOURCE_DIR}/docs/reference)
 
 add_test(NAME docs/reference COMMAND generate_reference check ${PROJECT_SOURCE_DIR}/docs/reference)
+set_tests_properties(docs/reference PROPERTIES LABELS unit)

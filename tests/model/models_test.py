@@ -11,7 +11,7 @@ pytestmark = pytest.mark.long_form(3)
 SETTINGS = {"bounds": []}  # such as ["WRITES=3", "ELECTIONS=2", "CHANGES=2"]
 SMALL = {"script_locks", "transaction"}  # compiling these takes longer than searching them
 MODELS = [
-    pytest.param(path, id=path.stem, marks=pytest.mark.extended if path.stem in SMALL else pytest.mark.long_only)
+    pytest.param(path, id=path.stem, marks=pytest.mark.extended if path.stem in SMALL else pytest.mark.heavy("memory"))
     for path in sorted(Path(__file__).parent.glob("*.pml"))
 ]
 
@@ -33,6 +33,7 @@ def search(model: Path, defines: list[str]) -> tuple[bool, str]:
     return violated, states[1]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("model", MODELS)
 def test_holds_with_all_rules_and_fails_without_each(options, model):
     for switch in [None, *sorted(set(re.findall(r"def (WITHOUT_\w+)", model.read_text())))]:

@@ -244,13 +244,13 @@ void CrashEverywhere(const Prepare& prepare, uint64_t initial) {
   }
 }
 
-TEST(AofLog, LoadsAfterACrashAtEveryOperation) {
+TEST(AofLog, SLOW_LoadsAfterACrashAtEveryOperation) {
   CrashEverywhere([](MemoryFileSystem&) {}, 0);
 }
 
-TEST(AofLog, LoadsAfterACrashAtEveryOperationOfATakeOver) { CrashEverywhere(OldSingleFile, 12); }
+TEST(AofLog, SLOW_LoadsAfterACrashAtEveryOperationOfATakeOver) { CrashEverywhere(OldSingleFile, 12); }
 
-TEST(AofLog, GoesOnAfterAFailureOfAnyOperation) {
+TEST(AofLog, SLOW_GoesOnAfterAFailureOfAnyOperation) {
   for (bool single_file : {false, true}) {
     uint64_t operations = 1;
     for (uint64_t failing = 0; failing < operations; ++failing) {
@@ -474,7 +474,7 @@ TEST(AofLog, GoesOnWithoutAChecksumLineThatFoundNoRoom) {
 }
 
 // Full for some operations, then not: whatever was refused is not there, whatever was taken is.
-TEST(AofLog, GoesOnAfterADiskThatWasFullForAWhile) {
+TEST(AofLog, SLOW_GoesOnAfterADiskThatWasFullForAWhile) {
   uint64_t operations = 1;
   for (uint64_t failing = 0; failing < operations; ++failing) {
     for (uint64_t count : {3, 17, 60}) {

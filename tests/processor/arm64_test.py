@@ -3,7 +3,6 @@
 qemu-user shows neither the speed nor the weaker memory order of a real arm64 processor.
 """
 
-import functools
 import os
 import random
 import shlex
@@ -12,15 +11,17 @@ import subprocess
 import pytest
 
 from support.all_types import fill_all, same, wait_until_caught_up
+from support.builds import build
 from support.cluster import Cluster
 from support.dataset import Held, read_all
 from support.process import Server, temporary_directory
 from support.scenario import ROOT, contains, equal
 from support.tutorial import walk
 
-pytestmark = [pytest.mark.long_only, pytest.mark.long_form(30)]
+pytestmark = [pytest.mark.heavy("builds"), pytest.mark.long_form(30, whole=True)]
 SETTINGS = {
     "built": None,  # use this arm64 build as it is (default: bring build/arm64 up to date)
+    "whole": False,  # with -O2, the slow unit tests, and the resharding of the tutorial
 }
 
 QEMU = ["qemu-aarch64", "-L", os.path.join(ROOT, "build/arm64-root")]
@@ -31,17 +32,11 @@ NEEDS_SECCOMP = "OwnAddresses.AreFoundWithoutNetlink"  # which qemu-user does no
 UNIT_TESTS = ["processor", "protocol", "persistence", "cluster", "config", "acl", "store", "vectors", "server"]
 
 
-@functools.cache
-def configure():
-    subprocess.run(["conf/arm64-root"], cwd=ROOT, check=True)
-    subprocess.run(["cmake", "--preset", "arm64", "-Wno-dev"], cwd=ROOT, check=True)
-
-
 def program(options, path):
-    if not options.built:
-        configure()
-        subprocess.run(["cmake", "--build", "--preset", "arm64", "--target", os.path.basename(path)], cwd=ROOT, check=True)
-    return os.path.join(os.path.abspath(options.built or os.path.join(ROOT, "build/arm64")), path)
+    if options.built:
+        return os.path.join(os.path.abspath(options.built), path)
+    subprocess.run(["conf/arm64-root"], cwd=ROOT, check=True)
+    return build("arm64", path, definitions=[f"-DCMAKE_CXX_FLAGS_RELEASE={'-O2' if options.whole else '-O1'} -g1"])
 
 
 def emulated_server(options):
@@ -65,18 +60,17 @@ def test_unit_tests(options):
         return subprocess.run(command).returncode == 0
 
     assert passes("store", [], NEEDS_ALL_ADDRESSES)
-    equal(
-        [name for name in UNIT_TESTS if not passes(name, FEW_ADDRESSES, f"-{NEEDS_ALL_ADDRESSES}:{NEEDS_SECCOMP}")], [], "failed programs"
-    )
+    others = f"-{NEEDS_ALL_ADDRESSES}:{NEEDS_SECCOMP}{'' if options.whole else ':*.SLOW_*'}"
+    equal([name for name in UNIT_TESTS if not passes(name, FEW_ADDRESSES, others)], [], "failed programs")
 
 
 def test_tutorial_on_arm64(options):
-    walk(Cluster(emulated_server(options), 6, 5000), keys=300)
+    walk(Cluster(emulated_server(options), 6, 5000), keys=300, reshard=options.whole)
 
 
 def test_tutorial_on_both_processors(options):
     binaries = [emulated_server(options), options.server] * 3
-    walk(Cluster(binaries, 6, 5000, io_threads=2, io_threads_always_active="yes"), keys=300)
+    walk(Cluster(binaries, 6, 5000, io_threads=2, io_threads_always_active="yes"), keys=300, reshard=options.whole)
 
 
 def test_files_load_on_the_other_processor(options):

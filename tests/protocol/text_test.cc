@@ -216,7 +216,7 @@ TEST(ArgReader, ChecksRanges) {
   EXPECT_EQ(good.error(), kSyntaxError);
 }
 
-TEST(Args, NamesAreEqualInAnyCaseAndOtherwiseNot) {
+TEST(Args, SLOW_NamesAreEqualInAnyCaseAndOtherwiseNot) {
   for (size_t size = 1; size <= 20; ++size) {
     for (size_t at = 0; at < size; ++at) {
       for (int byte = 0; byte < 256; ++byte) {

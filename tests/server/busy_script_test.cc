@@ -153,7 +153,7 @@ TEST_F(BusyScript, ShutdownLeavesNoHalf) {
 }
 
 // A command is one instruction, however long it takes: others would wait for a hundred thousand of them.
-TEST_F(BusyScript, SlowCommandsAreLookedAfterOneByOne) {
+TEST_F(BusyScript, SLOW_SlowCommandsAreLookedAfterOneByOne) {
   server("SETRANGE k 67108863 x");
   looks = 0;
   constexpr int kCalls = 20;

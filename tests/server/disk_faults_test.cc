@@ -115,7 +115,7 @@ void ExpectRecovery(MemoryFileSystem& disk, CrashKeeps keeps, uint64_t seed, int
   EXPECT_LE(again.Read(), counted);
 }
 
-TEST(DiskFaults, AnyOperationMayFailAndTheServerRecoversByItself) {
+TEST(DiskFaults, SLOW_AnyOperationMayFailAndTheServerRecoversByItself) {
   for (uint64_t count : {1, 4, 100000}) {
     uint64_t operations = 60, refused = 0;  // as many as a life takes, at least
     for (uint64_t failing = 0; failing < operations; failing += count == 4 ? 3 : 1) {
@@ -152,7 +152,7 @@ TEST(DiskFaults, AnyOperationMayFailAndTheServerRecoversByItself) {
   }
 }
 
-TEST(DiskFaults, NothingPromisedIsLostWhenPowerFailsWhileTheDiskRefuses) {
+TEST(DiskFaults, SLOW_NothingPromisedIsLostWhenPowerFailsWhileTheDiskRefuses) {
   uint64_t operations = 60;
   for (uint64_t failing = 0; failing < operations; ++failing) {
     SCOPED_TRACE(fmt::format("from operation {} on", failing));

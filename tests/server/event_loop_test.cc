@@ -17,7 +17,7 @@ namespace tessera {
 namespace {
 
 // A lost one would be found when the loop has slept its longest, a tenth of a second later.
-TEST(EventLoop, TasksOfOtherThreadsWakeIt) {
+TEST(EventLoop, SLOW_TasksOfOtherThreadsWakeIt) {
   EventLoop loop;
   constexpr int kTasks = 200;
   int done = 0;
@@ -39,7 +39,7 @@ TEST(EventLoop, TasksOfOtherThreadsWakeIt) {
 }
 
 // More than one turn takes; the next one must not sleep before it goes on.
-TEST(EventLoop, ManyHandlersOfAsioDoNotWait) {
+TEST(EventLoop, SLOW_ManyHandlersOfAsioDoNotWait) {
   EventLoop loop;
   constexpr int kHandlers = 5000;
   int done = 0;

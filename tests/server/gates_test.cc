@@ -77,9 +77,9 @@ TEST(Gates, OfEveryStateForEveryKindOfCommand) {
          {"ok", "NOREPLICAS", "NOREPLICAS", "ok", "ok", "ok", "ok", "ok", "ok", "NOREPLICAS"});
   Expect("subscriber", After("SUBSCRIBE c"), {"ERR", "ERR", "ERR", "ok", "ERR", "ERR", "ERR", "ERR", "ERR", "ERR"});
   Expect("monitor", After("MONITOR"), {"ERR", "ERR", "ERR", "ok", "ok", "ok", "ERR", "ok", "ERR", "ERR"});
-  Expect("pause of all", After("CLIENT PAUSE 1000 ALL"),
+  Expect("pause of all", After("CLIENT PAUSE 100000 ALL"),
          {"later", "later", "later", "later", "later", "later", "later", "later", "later", "later"});
-  Expect("pause of writes", After("CLIENT PAUSE 1000 WRITE"),
+  Expect("pause of writes", After("CLIENT PAUSE 100000 WRITE"),
          {"ok", "later", "later", "ok", "ok", "ok", "later", "ok", "later", "later"});
 }
 

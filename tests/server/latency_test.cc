@@ -23,12 +23,12 @@ TEST(LatencyMonitor, NotesOnlyWhatTakesLongEnoughAndOnlyWhenOn) {
   server.dispatcher.set_last_us(MonotonicUs());  // the first command is not to have begun at boot time
   server.latency.Offer("command", 5'000'000);
   EXPECT_TRUE(server.latency.events().empty());
-  EXPECT_EQ(server("CONFIG SET latency-monitor-threshold 10"), "+OK");
-  server.latency.Offer("command", 9'999);
+  EXPECT_EQ(server("CONFIG SET latency-monitor-threshold 10000"), "+OK");
+  server.latency.Offer("command", 9'999'999);
   EXPECT_TRUE(server.latency.events().empty());
-  server.latency.Offer("command", 10'000);
+  server.latency.Offer("command", 10'000'000);
   ASSERT_EQ(server.latency.events().size(), 1u);
-  EXPECT_EQ(server.latency.events().begin()->second.worst_ms, 10u);
+  EXPECT_EQ(server.latency.events().begin()->second.worst_ms, 10'000u);
 }
 
 TEST(LatencyMonitor, ResetForgetsEventsByName) {
@@ -97,7 +97,7 @@ TEST(LatencyDoctor, TellsWhatWasSeen) {
   CommandFixture server;
   server.dispatcher.set_last_us(MonotonicUs());  // the first command is not to have begun at boot time
   EXPECT_NE(DiagnoseLatency(server.latency, server.options.config(), 1).find("monitor is off"), std::string::npos);
-  server("CONFIG SET latency-monitor-threshold 1");
+  server.options.mutable_config().latency_monitor_threshold = 1;
   server.latency.Offer("command", 25'000);
   const std::string text = DiagnoseLatency(server.latency, server.options.config(), ReadClock().unix_s());
   EXPECT_NE(text.find("1. command: 1 latency spikes (average 25ms"), std::string::npos) << text;

@@ -263,7 +263,7 @@ class CatalogWorld {
   std::map<std::pair<std::string, Version>, uint64_t> changes_before_removal_;
 };
 
-TEST(SharedCatalog, ConvergesAndForgetsUnderFaults) {
+TEST(SharedCatalog, SLOW_ConvergesAndForgetsUnderFaults) {
   const char* const wanted = std::getenv("TESSERA_CATALOG_SEEDS");
   const uint64_t seeds = wanted != nullptr ? std::stoull(wanted) : 100;
   int discards = 0;

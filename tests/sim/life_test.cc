@@ -7,7 +7,7 @@
 namespace tessera::sim {
 namespace {
 
-TEST(Life, SameSeedGivesTheSameTrace) {
+TEST(Life, SLOW_SameSeedGivesTheSameTrace) {
   for (uint64_t seed : {7, 8, 9}) {
     LifeResult first = Live(seed, false);
     LifeResult second = Live(seed, false);
@@ -18,7 +18,7 @@ TEST(Life, SameSeedGivesTheSameTrace) {
 
 TEST(Life, OtherSeedsGiveOtherTraces) { EXPECT_NE(Live(7, false).trace_hash, Live(8, false).trace_hash); }
 
-TEST(Life, BlipsReplaceNoPrimary) {
+TEST(Life, SLOW_BlipsReplaceNoPrimary) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     LifeResult life = LiveWithBlips(seed, false);
     EXPECT_EQ(life.violation, "") << "seed " << seed;

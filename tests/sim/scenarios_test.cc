@@ -45,7 +45,7 @@ TEST_F(Scenario, AReshardUnderLoadLosesNoWriteAndAllLearnTheNewOwner) {
   EXPECT_EQ(w.history().LostWrites(), 0);
 }
 
-TEST_F(Scenario, APrimaryThatGaveAwayItsLastSlotFollowsTheNewOwner) {
+TEST_F(Scenario, SLOW_APrimaryThatGaveAwayItsLastSlotFollowsTheNewOwner) {
   World& w = Cluster();
   std::vector<Slot> slots;
   for (int s = 0; s < cluster::kSlotCount; ++s)
@@ -330,7 +330,7 @@ TEST_F(Scenario, OfTwoReplicasAskedAtOnceOneTakesOver) {
 
 // The votes of a shard that is being replaced were counted twice, or not at all, and two won one epoch, or one with
 // half the votes: the checker notices both.
-TEST_F(Scenario, FailoversThatCrossEachOtherWinEpochsOfTheirOwn) {
+TEST_F(Scenario, SLOW_FailoversThatCrossEachOtherWinEpochsOfTheirOwn) {
   World& w = Cluster(4, 8);
   for (int round = 0; round < 10; ++round) {
     for (int replica = 4; replica < 12; ++replica)
@@ -399,7 +399,7 @@ TEST_F(Scenario, APlannedFailoverKeepsTheDataWhenThePrimaryCameBackWithLess) {
 // 1. Node 3 has lost its data. It has received all that node 0 has, and loads it for longer than any
 // validity factor allows. 2. Node 0 dies. 3. Node 3 must neither take over with half of it, nor refuse to when all is
 // there.
-TEST_F(Scenario, APrimaryThatDiesWhileItsReplicaLoadsIsReplacedWhenAllIsLoaded) {
+TEST_F(Scenario, SLOW_APrimaryThatDiesWhileItsReplicaLoadsIsReplacedWhenAllIsLoaded) {
   for (int factor : {0, 1}) {
     World& w = Cluster(3, 3, 0, false, factor);
     w.Crash(3, World::Death::kProcess);

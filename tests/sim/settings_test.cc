@@ -454,7 +454,7 @@ TEST(SharedSettings, ProposersWithEquallySlowDisksAllSucceed) {
   }
 }
 
-TEST(SharedSettings, KeepThePromiseUnderFaults) {
+TEST(SharedSettings, SLOW_KeepThePromiseUnderFaults) {
   const char* const wanted = std::getenv("TESSERA_SETTINGS_SEEDS");
   const uint64_t seeds = wanted != nullptr ? std::stoull(wanted) : 100;
   std::map<std::string, int> counts;

@@ -125,7 +125,7 @@ void MoveSomeSlot(World& world, Random& random) {
     world.MigrateAtomically(SlotSet().set(slot), owners[0], target);
 }
 
-TEST(ShardQueries, FindEachKeyOnceWhileSlotsMove) {
+TEST(ShardQueries, SLOW_FindEachKeyOnceWhileSlotsMove) {
   QueryCounts counts;
   std::map<std::string, uint64_t> moves;
   for (uint64_t seed = 1; seed <= 12; ++seed) {

@@ -5,7 +5,7 @@
 namespace tessera::sim {
 namespace {
 
-TEST(SyncReplication, LosesNothingThatWasVisible) {
+TEST(SyncReplication, SLOW_LosesNothingThatWasVisible) {
   for (uint64_t seed = 1; seed <= 40; ++seed) EXPECT_EQ(RunWithSyncReplication(seed, false).violation, "") << seed;
 }
 

@@ -41,7 +41,7 @@ std::optional<std::string> At(const Array& array, uint64_t index) {
   return std::string(Unpack(value).Text(scratch));
 }
 
-TEST(Array, HoldsWhatAMapWouldHold) {
+TEST(Array, SLOW_HoldsWhatAMapWouldHold) {
   std::mt19937_64 random(1);
   for (int round = 0; round < 60; ++round) {
     // Dense, sparse, at the far end; small values, and such that a block holds few or one.

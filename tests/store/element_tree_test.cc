@@ -161,7 +161,7 @@ TEST(ElementTree, SequenceAgreesWithAVector) {
   }
 }
 
-TEST(ElementTree, MapAgreesWithAMap) {
+TEST(ElementTree, SLOW_MapAgreesWithAMap) {
   for (uint32_t seed = 1; seed <= 20; ++seed) {
     std::mt19937 random(seed);
     ElementTree tree(ElementTree::Use::kTestMap, seed);
@@ -253,7 +253,7 @@ TEST(ElementTree, AWalkByPositionsSurvivesChanges) {
   for (int i = 0; i < 2000; ++i) EXPECT_EQ(seen.count("stay" + std::to_string(i)), 1u);
 }
 
-TEST(ElementTree, SortedAgreesWithASortedVector) {
+TEST(ElementTree, SLOW_SortedAgreesWithASortedVector) {
   for (uint32_t seed = 1; seed <= 30; ++seed) {
     std::mt19937 random(seed);
     ElementTree tree(ElementTree::Use::kTestSorted, 0);

@@ -72,7 +72,7 @@ class FullArenaTest : public testing::TestWithParam<bool> {
   std::map<std::string, std::string> model_;
 };
 
-TEST_P(FullArenaTest, TakesSmallEntriesFarBeyondWhatAHandleReaches) {
+TEST_P(FullArenaTest, SLOW_TakesSmallEntriesFarBeyondWhatAHandleReaches) {
   const size_t count = Fill(0);
   EXPECT_GT(keyspace_.entry_bytes(), kRoom * 4 / 5);
   ExpectModel();
@@ -99,7 +99,7 @@ TEST_P(FullArenaTest, TakesSmallEntriesFarBeyondWhatAHandleReaches) {
   EXPECT_EQ(Fill(0), count);
 }
 
-TEST_P(FullArenaTest, IsSavedWhileItFillsAndShrinks) {
+TEST_P(FullArenaTest, SLOW_IsSavedWhileItFillsAndShrinks) {
   constexpr size_t kBefore = 10'000;
   for (size_t n = 0; n < kBefore; ++n) ASSERT_TRUE(Set(n, 70));
   SavedKeys growing;
@@ -131,7 +131,7 @@ TEST_P(FullArenaTest, IsSavedWhileItFillsAndShrinks) {
   EXPECT_EQ(database_.size(), 0u);
 }
 
-TEST_P(FullArenaTest, ExpiresWhereverEntriesAre) {
+TEST_P(FullArenaTest, SLOW_ExpiresWhereverEntriesAre) {
   const size_t kept = 10'000;
   for (size_t n = 0; n < kept; ++n) ASSERT_TRUE(Set(n, 70));
   const auto lasting = model_;

@@ -351,7 +351,7 @@ class ModelTest : public testing::TestWithParam<std::tuple<Shape, uint64_t>>, pu
   int snapshots_done_ = 0;
 };
 
-TEST_P(ModelTest, BehavesLikeMapsWithScansAndSnapshotsInFlight) {
+TEST_P(ModelTest, SLOW_BehavesLikeMapsWithScansAndSnapshotsInFlight) {
   const uint64_t seed = std::get<1>(GetParam());
   random_.seed(seed);
   keyspace_ = std::make_unique<Keyspace>(KeyspaceOptions{.databases = 3,

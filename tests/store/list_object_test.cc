@@ -152,7 +152,7 @@ TEST(ListObject, StaysCompressedThroughChangesAnywhere) {
   EXPECT_TRUE(is_compressed());
 }
 
-TEST(ListObject, RemovesManyOfMany) {
+TEST(ListObject, SLOW_RemovesManyOfMany) {
   List list(1);
   ListModel model;
   for (int i = 0; i < 20000; ++i) {

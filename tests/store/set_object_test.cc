@@ -18,7 +18,7 @@ std::set<std::string> All(const Set& set) {
   return all;
 }
 
-TEST(SetObject, AgreesWithASetInEveryForm) {
+TEST(SetObject, SLOW_AgreesWithASetInEveryForm) {
   constexpr SetLimits kLimits = {.intset_entries_max = 40, .listpack_entries_max = 20, .listpack_value_bytes_max = 12};
   std::set<std::string_view> forms;
   for (uint32_t seed = 1; seed <= 60; ++seed) {

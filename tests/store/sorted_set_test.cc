@@ -76,7 +76,7 @@ void ExpectEqual(const SortedSet& set, const SortedSetModel& model) {
 
 // Random changes against a map, with clones on the way that must not change any more. The seed decides how many
 // members share a score and what members look like.
-TEST(SortedSet, AgreesWithAMap) {
+TEST(SortedSet, SLOW_AgreesWithAMap) {
   for (uint32_t seed = 1; seed <= 24; ++seed) {
     std::mt19937 random(seed);
     const SortedSetLimits limits{.entries_max = seed % 3 == 0 ? 8u : 128u, .value_bytes_max = 64};
@@ -129,7 +129,7 @@ TEST(SortedSet, AgreesWithAMap) {
 }
 
 // Scores are shared by just as many members as need no locators, or one more, or less.
-TEST(SortedSet, AgreesWithAMapWhereScoresAreSharedByMoreAndMoreAndLessAndLess) {
+TEST(SortedSet, SLOW_AgreesWithAMapWhereScoresAreSharedByMoreAndMoreAndLessAndLess) {
   for (uint32_t seed = 1; seed <= 6; ++seed) {
     std::mt19937 random(seed);
     const std::string beginning(seed % 2 * 300, 'p'), end(seed % 3 == 0 ? 50 : 0, 's');

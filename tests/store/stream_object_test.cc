@@ -381,7 +381,7 @@ class StreamLife {
   std::vector<std::pair<std::unique_ptr<Object>, StreamModel>> clones_;
 };
 
-TEST(Stream, KeepsToTheModelThroughRandomChangesAndClones) {
+TEST(Stream, SLOW_KeepsToTheModelThroughRandomChangesAndClones) {
   for (uint32_t seed = 1; seed <= 20; ++seed) {
     SCOPED_TRACE(seed);
     StreamLife(seed).Run(2000);

@@ -50,7 +50,7 @@ class VolatileDrawTest : public testing::TestWithParam<bool> {
 
 constexpr int kKeys = 200000;
 
-TEST_P(VolatileDrawTest, AFewAmongManyAreDrawnAlike) {
+TEST_P(VolatileDrawTest, SLOW_AFewAmongManyAreDrawnAlike) {
   EXPECT_FALSE(db_.RandomVolatileEntry());
   Set(0, 20, Expiry::AtMs(1'000'000));
   Set(20, kKeys, Expiry::None());

@@ -1,4 +1,4 @@
-"""Only tests/long builds with Clang 14. This check finds the most common mistake sooner."""
+"""Only tests/release builds with Clang 14. This check finds the most common mistake sooner."""
 
 import re
 from pathlib import Path

@@ -1,21 +1,39 @@
-"""Other builds of the server, for the long tests. They stay in build/."""
+"""Other builds, for tests/release and tests/long. They stay in build/."""
 
+import contextlib
+import fcntl
 import os
 
 from .process import run
 from .scenario import ROOT, Skip
 
-RELEASES = {"0.2.0": "40f79c9e", "0.3.0": "c98852b2"}
+RELEASES = {"0.2.0": "40f79c9e", "0.3.0": "c98852b2", "0.4.0": "9c8a595b"}
+NO_OPTIMISATION = "-DCMAKE_CXX_FLAGS_RELEASE=-O0"  # halves the time of a build
+LOW_PRIORITY = ["nice", "-n", "19"]  # so that a compiler does not stall the servers of other tests
 
 
-def build_server(preset, source=ROOT):
+@contextlib.contextmanager
+def _one_at_a_time():
+    """A build takes as many jobs as fit into the memory, and two builds must not share a directory."""
+    os.makedirs(os.path.join(ROOT, "build"), exist_ok=True)
+    with open(os.path.join(ROOT, "build/lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def build(preset, *programs, source=ROOT, definitions=()):
+    """Builds the programs, which are paths in the build directory, and returns the whole path of the first."""
     folder = os.path.join(source, "build", preset)
-    run(["cmake", "-S", source, "--preset", preset, "-Wno-dev"])
-    run(["cmake", "--build", folder, "-j", os.cpu_count(), "--target", "tessera-server"], timeout_s=7200)
-    return os.path.join(folder, "server/tessera-server")
+    with _one_at_a_time():
+        run(["cmake", "-S", source, "--preset", preset, "-Wno-dev", *definitions])
+        jobs = int(run([f"{ROOT}/conf/jobs", 1500]))  # earlier releases do not limit their jobs
+        command = ["cmake", "--build", folder, "-j", jobs, "--target", *map(os.path.basename, programs)]
+        run([*LOW_PRIORITY, f"{ROOT}/conf/with-jemalloc", *command], timeout_s=7200)
+    return os.path.join(folder, programs[0])
 
 
 def build_release(version):
+    """Only the last release is optimised."""
     commit = RELEASES[version]
     source = os.path.join(ROOT, "build", commit)
     if not os.path.exists(os.path.join(source, "CMakeLists.txt")):
@@ -23,4 +41,5 @@ def build_release(version):
             raise Skip(f"the Git history lacks the commit {commit}")
         run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, source])
         run(["git", "-C", source, "checkout", "--quiet", commit])
-    return build_server("quick", source)
+    optimisation = [] if version == list(RELEASES)[-1] else [NO_OPTIMISATION]
+    return build("quick", "server/tessera-server", source=source, definitions=["-DTESSERA_WERROR=OFF", *optimisation])

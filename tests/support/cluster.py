@@ -1,5 +1,6 @@
 """A cluster of processes, driven with the stock redis-cli, and the node table as its nodes tell it."""
 
+import contextlib
 import os
 import re
 from dataclasses import dataclass
@@ -11,6 +12,8 @@ from .wait import TimedOut, eventually
 
 
 PATIENCE_S = 20  # for an answer of a process that lives; the machine may be busy with anything
+# The fixtures use the server's default, because a busy machine can stall a node for seconds.
+NODE_TIMEOUT_MS = 15_000
 
 
 @dataclass
@@ -95,6 +98,17 @@ def signature(server):
     ), any(n.moving for n in nodes)
 
 
+@contextlib.contextmanager
+def fast_failure_detection(servers):
+    """Shortens the node timeout. The block causes a fault, and waits until the nodes have acted on it."""
+    before = {server: server.call("CONFIG", "GET", "cluster-node-timeout")[1] for server in servers if server.running()}
+    for server in before:
+        server.call("CONFIG", "SET", "cluster-node-timeout", 3000)
+    yield
+    for server in filter(Server.running, before):
+        server.call("CONFIG", "SET", "cluster-node-timeout", before[server])
+
+
 def redis_cli(*arguments, timeout_s=600.0, input=None, check=True):
     return run(["redis-cli", *arguments], timeout_s=timeout_s, input=input, check=check)
 
@@ -102,7 +116,7 @@ def redis_cli(*arguments, timeout_s=600.0, input=None, check=True):
 class Cluster:
     """`binaries` is one binary for all nodes, or a list with one for each. `hosts` (support/namespaces.py) gives each its own."""
 
-    def __init__(self, binaries, nodes=6, node_timeout_ms=2000, first_port=None, hosts=None, **options):
+    def __init__(self, binaries, nodes=6, node_timeout_ms=NODE_TIMEOUT_MS, first_port=None, hosts=None, **options):
         self.node_timeout_ms = node_timeout_ms
         self.options = options
         self.servers = []

@@ -25,7 +25,7 @@ BALLAST_BYTES = 10_000
 
 def settings(node_timeout_ms, ballast):
     return {
-        "rounds": 0,  # random rounds; 0 for those that CI has time for
+        "rounds": 0,  # random rounds; 0 for the short form
         "seed": 1,
         "only": None,  # only faults whose name contains this
         "node_timeout_ms": node_timeout_ms,

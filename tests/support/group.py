@@ -1,5 +1,6 @@
 """A failover group of server processes."""
 
+from .cluster import NODE_TIMEOUT_MS
 from .ports import free_port
 from .process import Server
 from .wait import eventually
@@ -18,7 +19,7 @@ class Group:
         self.binary, self.name = binary, name
         ports = [free_port() for _ in range(size)]
         self.members = [f"{host}:{port}" for port in ports]
-        self.options = {"cluster-node-timeout": 2000, "repl-diskless-sync-delay": 0, **_as_dict(options), **_as_dict(more)}
+        self.options = {"cluster-node-timeout": NODE_TIMEOUT_MS, "repl-diskless-sync-delay": 0, **_as_dict(options), **_as_dict(more)}
         self.nodes = []
         for index, port in enumerate(ports):
             own = _as_dict(node_options(index)) if node_options else {}

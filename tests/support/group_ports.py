@@ -34,7 +34,7 @@ class GroupWithPorts(Group):
 
     def __init__(self, binary, hosts=None, witnesses=0, **options):
         addresses = [(host.address if host else "127.0.0.1", free_port()) for host in hosts or [None] * 3]
-        super().__init__(binary, size=0, name=NAME, **{"cluster_node_timeout": 15000, **options})
+        super().__init__(binary, size=0, name=NAME, **options)
         for index, (host, port) in enumerate(addresses):
             node = Member(
                 binary, host=host, port=port, prefix=hosts[index].prefix if hosts else (), failover_group=NAME,

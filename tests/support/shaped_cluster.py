@@ -4,7 +4,7 @@ import glob
 import os
 import shutil
 
-from .cluster import parse_nodes
+from .cluster import NODE_TIMEOUT_MS, parse_nodes
 from .ports import free_port
 from .process import Server
 from .resp import Client, Error, ReplyError
@@ -32,7 +32,7 @@ class ShapedCluster:
         self._seed_ports = [free_port(), free_port()]
         self.options = {
             "cluster_enabled": "yes",
-            "cluster_node_timeout": 2000,
+            "cluster_node_timeout": NODE_TIMEOUT_MS,
             "cluster_shards": shards,
             "cluster_replicas_per_shard": replicas,
             "cluster_seeds": [f"127.0.0.1:{port}" for port in self._seed_ports],

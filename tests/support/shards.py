@@ -1,6 +1,6 @@
 """A small cluster with a known layout, for tests that move the slot of the keys `{b}...` between two shards."""
 
-from .cluster import Cluster, node_id, nodes_seen_by
+from .cluster import NODE_TIMEOUT_MS, Cluster, node_id, nodes_seen_by
 from .scenario import equal
 from .slots import SLOTS, key_slot
 from .wait import eventually
@@ -44,13 +44,9 @@ def restore_replication(replica):
 
 
 class Shards(Cluster):
-    """Three primaries without replicas. `source` owns SLOT.
+    """Three primaries without replicas. `source` owns SLOT."""
 
-    The node timeout is the server's default, because a busy machine can stall a node for seconds. A test that waits for
-    a failure to be detected passes a shorter one.
-    """
-
-    def __init__(self, binary, source=None, target=None, node_timeout_ms=15_000, **options):
+    def __init__(self, binary, source=None, target=None, node_timeout_ms=NODE_TIMEOUT_MS, **options):
         options = {"repl_diskless_sync_delay": 0, "repl_ping_replica_period": 1, "cluster_replica_validity_factor": 100, **options}
         super().__init__([source or binary, target or binary, binary], 3, node_timeout_ms, **options)
         self.binary = binary

@@ -103,7 +103,7 @@ def tells_all(server):
         equal("myself" in node.flags, node.port == server.port)
 
 
-def walk(cluster, keys):
+def walk(cluster, keys, reshard=True):
     t = Tutorial(cluster, keys)
     redis_cli = cluster.redis_cli
 
@@ -215,6 +215,10 @@ def walk(cluster, keys):
     t.settle()
     t.check(4, [0, 5461, 5462, 5461])
     t.read_all()
+
+    if not reshard:  # the remaining steps take most of the time
+        t.writer.end()
+        return
 
     t.step(10, "4096 slots of all go to 7")
     seventh_id = node_id(seventh)

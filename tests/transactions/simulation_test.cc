@@ -413,7 +413,7 @@ TEST(Simulation, TransactionsAreAtomicIsolatedAndEnd) {
     EXPECT_GT(outcomes[outcome], 0U);
 }
 
-TEST(Simulation, FailsWithoutEachDutyOfTheServer) {
+TEST(Simulation, SLOW_FailsWithoutEachDutyOfTheServer) {
   constexpr uint64_t kSeedsMax = 2000;
   for (const Duty duty :
        {Duty::kWaitForReplicas, Duty::kWaitForReadKeys, Duty::kAskAfterReplicas, Duty::kPause, Duty::kLockInOrder,

@@ -89,6 +89,7 @@ def test_sidekiq(options):
     play(["ruby", "sidekiq_jobs.rb"], restart, REDIS_PORT=str(server.port))
 
 
+@pytest.mark.release
 def test_bull(options):
     server, restart = restarting(options)
     node("bull.js", [server.port], restart)
@@ -119,11 +120,13 @@ def primary_and_replica(options, **more):
     return primary, replica, hand_over
 
 
+@pytest.mark.release
 def test_bullmq(options):
     primary, replica, hand_over = primary_and_replica(options)
     node("bullmq.js", [primary.port, replica.port], hand_over)
 
 
+@pytest.mark.release
 def test_clients_with_tls(options):
     authority = Authority()
     for program in (python, node):
@@ -154,11 +157,13 @@ def test_ioredis(options):
     node("scripts_of_ioredis.js", [server.port], restart)
 
 
+@pytest.mark.release
 def test_node_redis(options):
     server, restart = restarting(options)
     node("scripts_of_node_redis.js", [server.port], restart)
 
 
+@pytest.mark.release
 def test_programs_without_a_cluster_mode_on_proxy_port(options):
     """redis-benchmark ends when its connection does, so the two nodes with the port are not restarted."""
     cluster = ShapedCluster(options.server, 3, 1, cluster_node_timeout=15_000)

@@ -50,7 +50,7 @@ def within_bounds(before, during):
     assert during.part(0.99) <= bound, f"p99 {during.part(0.99):.1f} ms, more than {bound:.0f} ms"
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_established_clients_are_served(options):
     server = Server(options.server, client_output_buffer_limit=["normal", "8mb", "0", "0"]).start()
     client = server.client()
@@ -149,6 +149,7 @@ def test_the_bus_has_its_part_of_maxclients(options):
         b.kill()
 
 
+@pytest.mark.extended
 def test_the_bus_works_while_clients_hold_every_place(options):
     raise_file_limit()
     servers = [Server(options.server, maxclients=200, cluster_enabled="yes", cluster_node_timeout=2000).start()
@@ -229,6 +230,7 @@ def hoarder(server, *command):
     return client
 
 
+@pytest.mark.extended
 def test_output_buffers_are_bounded(options):
     for binary in both(options):
         hard = ["normal", "4mb", "0", "0", "pubsub", "4mb", "0", "0", "replica", "4mb", "0", "0"]
@@ -269,6 +271,7 @@ def test_output_buffers_are_bounded(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_a_soft_limit_waits_its_time(options):
     server = Server(options.server, client_output_buffer_limit=["pubsub", "0", "1mb", "4"]).start()
     keeper = server.client()

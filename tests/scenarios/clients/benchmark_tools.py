@@ -32,7 +32,7 @@ def until_written(arguments, pattern, limit_s=60):
     return text
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_redis_benchmark(options):
     server = Server(options.server).start()
     for extra in ([], ["-P", "16"], ["--threads", "2"], ["-k", "0", "-c", "20"]):
@@ -76,6 +76,7 @@ def skip_without_types(server):
         raise Skip("the server does not have all types yet")
 
 
+@pytest.mark.extended
 def test_redis_benchmark_default_list(options):
     titles = [*TITLES, "XADD"] if version_of("redis-benchmark") >= (7, 2) else TITLES
     for extra in (["-n", 1000], ["-n", 10_000, "-P", 16, "-r", 500], ["-n", 1000, "-3", "-d", 300, "-c", 7]):
@@ -85,6 +86,7 @@ def test_redis_benchmark_default_list(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_redis_benchmark_every_name(options):
     server = Server(options.server).start()
     skip_without_types(server)
@@ -93,6 +95,7 @@ def test_redis_benchmark_every_name(options):
         equal(benchmark(server, "-n", 1000, "-t", name, "-P", 8), titles, f"-t {name}")
 
 
+@pytest.mark.extended
 def test_redis_benchmark_in_cluster_mode(options):
     cluster = Cluster(options.server, 3, node_timeout_ms=15000)
     cluster.create(replicas=0)
@@ -101,6 +104,7 @@ def test_redis_benchmark_in_cluster_mode(options):
     contains(output.replace("\r", "\n"), "GET: ")
 
 
+@pytest.mark.extended
 def test_redis_cli_modes(options):
     server = Server(options.server).start()
     port = server.port
@@ -141,6 +145,7 @@ def test_redis_cli_pipe_and_rdb(options):
         contains(file.read(), b"register_function")
 
 
+@pytest.mark.extended
 def test_redis_cli_as_replica(options):
     """redis-cli --replica asks for the stream like a replica does and prints what arrives."""
     server = Server(options.server, repl_diskless_sync_delay=0).start()

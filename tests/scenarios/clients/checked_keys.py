@@ -138,6 +138,8 @@ def check_route(replica, request, touched):
     assert b"CROSSSLOT" in reply or all(b"MOVED %d " % slot in reply for slot in slots), (request, reply)
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 @pytest.mark.long_form(5, requests=200)
 def test_every_command_touches_only_checked_keys(options):
     observer, replica = Observer(options.server), cluster_shard(options.server, size=2)[1].client()

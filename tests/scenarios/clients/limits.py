@@ -113,7 +113,7 @@ def test_small_replies_are_within_any_output_limit(options):
         server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_big_replies_to_a_fair_reader(options):
     server = Server(options.server).start()
     with server.client() as client:
@@ -140,6 +140,7 @@ def test_query_buffer_limit(options):
         equal(other("PING"), b"PONG")
 
 
+@pytest.mark.extended
 def test_a_large_argument_takes_a_buffer_of_its_length(options):
     server = Server(options.server, maxmemory_clients="100mb").start()
     with server.client() as client, server.client() as other:
@@ -287,6 +288,7 @@ def test_requests_behind_a_long_flush_are_done_though_the_client_has_ended(optio
     equal(server.call("GET", "after"), b"1")
 
 
+@pytest.mark.extended
 def test_all_requests_before_the_first_reply_is_read(options):
     """Many libraries write their whole pipeline first. More replies wait than the server prepares at once."""
     server = Server(options.server).start()
@@ -310,6 +312,7 @@ def test_empty_requests_between_others(options):
                 equal(client.read(), b"PONG", f"cut {cut} behind {empty}")
 
 
+@pytest.mark.extended
 def test_out_of_descriptors(options):
     """Who cannot be accepted waits; the server neither spins nor ends, and goes on when there is room. The log says so, though it is a file too."""
     server = Server(options.server, logfile="the.log").start()

@@ -16,6 +16,7 @@ from support.resp import Client, encode
 from support.scenario import Skip
 from support.wait import eventually
 
+pytestmark = pytest.mark.threads
 THREADS = {"io_threads": 8, "io_threads_always_active": "yes"}
 DATA = """SET text abcdef EXAT 9999999999; HSET hash f v g w; HEXPIREAT hash 9999999999 FIELDS 1 g; RPUSH list a b c; SADD set a b
     ZADD zset 1 a 1 b"""
@@ -142,6 +143,7 @@ def test_a_read_resets_the_idle_time(options):
     assert client("OBJECT", "IDLETIME", "idle") < 1000
 
 
+@pytest.mark.extended
 def test_a_pause_holds_reads(options):
     _, client = start(options)
     began = time.monotonic()
@@ -161,6 +163,7 @@ def test_tls_and_users(options):
     assert client("GET", "none").startswith(b"NOPERM") and client("STRLEN", "text").startswith(b"NOPERM")
 
 
+@pytest.mark.extended
 def test_cluster(options):
     cluster = Cluster(options.server, node_timeout_ms=15_000, **THREADS).start()
     cluster.create()
@@ -215,6 +218,7 @@ def test_many_clients_read_the_same_keys_beside_writers(options, compression):
     assert parallel_count(server) > 1000
 
 
+@pytest.mark.extended
 def test_reads_of_a_full_cache_keep_its_size(options):
     server, client = start(options, maxmemory="16mb", maxmemory_policy="volatile-lru")
     client.ok("RPUSH", "long", *["x" * 1000] * 100)

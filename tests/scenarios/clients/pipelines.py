@@ -8,6 +8,8 @@ import glob
 import random
 from collections.abc import Sequence
 
+import pytest
+
 from support.cluster import Cluster, info_of, node_id
 from support.process import Server
 from support.resp import Client, encode
@@ -131,6 +133,7 @@ def test_in_a_cluster_that_lacks_a_slot(options: argparse.Namespace) -> None:
     compare(options, cluster_enabled="yes", cluster_require_full_coverage="no")
 
 
+@pytest.mark.extended
 def test_for_a_slot_on_its_way(options: argparse.Namespace) -> None:
     """ASKING is good for one command, and each key is where it is."""
     cluster = Cluster(options.server, 2, 5000)

@@ -18,6 +18,7 @@ from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 REFUSAL = b"ERR max number of clients"
 
 
@@ -133,7 +134,6 @@ def test_the_nodes_of_a_full_cluster_reach_each_other(options):
     eventually(lambda: third("GET", "{b}moved") == b"1", 60)
 
 
-@pytest.mark.extended
 def test_a_full_cluster_with_tls_and_passwords_keeps_its_declared_shape(options):
     authority = Authority()
     context = authority.client(authority.issue("client"))
@@ -145,7 +145,6 @@ def test_a_full_cluster_with_tls_and_passwords_keeps_its_declared_shape(options)
     assert any(is_linked(holder) for holder in holders)
 
 
-@pytest.mark.extended
 def test_a_full_group_fails_over(options):
     with Group(options.server, requirepass="secret", cluster_node_timeout=4000) as group:
         primary = group.primary()

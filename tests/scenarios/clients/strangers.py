@@ -16,7 +16,7 @@ from support.resp import Client, encode
 from support.scenario import Skip, equal, version_of
 from support.wait import eventually
 
-pytestmark = pytest.mark.long_form(3, seed=7, rounds=20000)
+pytestmark = pytest.mark.long_form(3, rounds=20000)
 SETTINGS = {
     "rounds": 300,  # random inputs
     "seed": 1,
@@ -116,6 +116,7 @@ def test_broken_requests_are_answered_as_redis_does(options):
     equal(server.log().count("HTTP"), 1, "mentioned once a minute")
 
 
+@pytest.mark.seeded
 def test_random_bytes(options):
     chance = random.Random(options.seed)
     pieces = [encode(["SET", "k", "v"]), encode(["GET", "k"]), b"PING\r\n", b"*3\r\n", b"$3\r\n", b"\r\n", b"$-1\r\n", b"*2\r\n$4\r\nECHO\r\n$3\r\nabc\r\n"]
@@ -129,6 +130,7 @@ def test_random_bytes(options):
     compare(options, inputs)
 
 
+@pytest.mark.extended
 def test_before_authentication(options):
     password = "right"
     requests = [
@@ -258,6 +260,7 @@ def seen(server):
     return nodes, info_of(server)["cluster_current_epoch"], info_of(server)["cluster_state"]
 
 
+@pytest.mark.extended
 def test_strangers_on_the_bus_are_not_heard(options):
     told = {}
     for binary in (options.server, options.reference):
@@ -320,6 +323,7 @@ def test_strangers_on_the_bus_are_not_heard(options):
     assert not different, f"(here, there): {different}"
 
 
+@pytest.mark.extended
 def test_known_peers_may_not_lie_about_everything(options):
     """A message in the name of a node of the cluster is believed, as in Redis; what it cannot mean is not."""
     a, b = two_nodes(options.server)
@@ -398,7 +402,7 @@ class Liar:
         self.listener.close()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_who_is_no_primary(options):
     handshake = b"+PONG\r\n" + b"+OK\r\n" * 4
     id_ = b"a" * 40

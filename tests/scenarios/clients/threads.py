@@ -1,8 +1,4 @@
-"""Everything that helper threads do, at once and under load; meant for a server built with ThreadSanitizer:
-
-    cmake --preset tsan -DTESSERA_BENCH=OFF && cmake --build build/tsan --target tessera-server
-    tests/run clients/threads --server=build/tsan/server/tessera-server
-"""
+"""Everything that helper threads do, at once and under load. `tests/run --stage=threads` runs it under ThreadSanitizer."""
 
 import subprocess
 import time
@@ -16,7 +12,7 @@ from support.scenario import contains, equal
 from support.wait import eventually
 from support.writer import PipelineWriter, check
 
-pytestmark = pytest.mark.long_form(3, seconds=60)
+pytestmark = [pytest.mark.threads, pytest.mark.extended, pytest.mark.long_form(3, seconds=60)]
 SETTINGS = {
     "seconds": 2,  # of load in each case
 }

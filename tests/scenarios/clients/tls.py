@@ -40,6 +40,7 @@ def refused(server, context):
     return False
 
 
+@pytest.mark.threads
 def test_who_is_let_in(options):
     authority = Authority()
     server = server_with(authority, options.server)
@@ -84,6 +85,7 @@ def test_who_does_not_finish_the_handshake_holds_nobody_up(options):
         one.close()
 
 
+@pytest.mark.extended
 def test_values_of_all_sizes(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
@@ -97,6 +99,7 @@ def test_values_of_all_sizes(options):
         equal([len(reply) for reply in replies], [i + 1 for i in range(0, 40_000, 13)])
 
 
+@pytest.mark.threads
 def test_certificates_are_replaced_while_it_runs(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")
@@ -192,6 +195,7 @@ def test_the_certificate_names_the_user(options):
     equal(server.info("stats")["acl_access_denied_tls_cert"], "1")
 
 
+@pytest.mark.extended
 def test_replication_with_redis(options):
     authority = Authority()
     for binaries in ((options.server, options.reference), (options.reference, options.server), (options.server, options.server)):
@@ -209,7 +213,7 @@ def test_replication_with_redis(options):
 
 def cluster_of_six(binary, authority=None, **options):
     """Each node has a certificate of its own; without an authority none has."""
-    cluster = Cluster(binary, nodes=0)
+    cluster = Cluster(binary, nodes=0, node_timeout_ms=2000)
     for number in range(6):
         if authority:
             options.update(tls_port=free_port(), **authority.server_options(f"node{number}"))
@@ -236,7 +240,7 @@ def moved(client, key):
     return int(client("GET", key).rpartition(b":")[2])
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cluster(options):
     authority = Authority()
     cluster = cluster_of_six(options.server, authority, tls_cluster="yes", tls_replication="yes")
@@ -316,6 +320,7 @@ def test_a_running_cluster_changes_to_tls(options):
     contains(cluster.redis_cli(*cli, "--cluster", "check", f"127.0.0.1:{ports[cluster.servers[0]]}"), "[OK] All 16384 slots covered.")
 
 
+@pytest.mark.extended
 def test_a_certificate_of_another_algorithm_waits_for_its_key(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")

@@ -4,7 +4,9 @@ import os
 import shutil
 import threading
 
-from support.cluster import Cluster, info_of, node_id, nodes_seen_by
+import pytest
+
+from support.cluster import NODE_TIMEOUT_MS, Cluster, info_of, node_id, nodes_seen_by
 from support.process import Server
 from support.resp import Error, ReplyError
 from support.scenario import contains, equal
@@ -17,9 +19,9 @@ NOT_READY = (OSError, ReplyError)
 AOF, RDB, NO_FILES = {"appendonly": "yes"}, {"appendonly": "no", "save": "3600 1"}, {"appendonly": "no"}
 
 
-def start_cluster(options, replicas=1, **settings):
+def start_cluster(options, replicas=1, timeout_ms=TIMEOUT_MS, **settings):
     """Three primaries; the first has the replicas. Returns the cluster, that primary and its replicas."""
-    cluster = Cluster(options.server, 3, TIMEOUT_MS, repl_diskless_sync_delay=0, **settings)
+    cluster = Cluster(options.server, 3, timeout_ms, repl_diskless_sync_delay=0, **settings)
     for server, slots in zip(cluster.servers, SLOTS):
         server.call("CLUSTER", "ADDSLOTSRANGE", *slots)
     primary = cluster.servers[0]
@@ -110,6 +112,7 @@ def replica_with_full_disk(cluster, primary, confirmed_by):
     return replica, ballast
 
 
+@pytest.mark.extended
 def test_no_hand_over_to_a_replica_with_a_full_disk(options):
     cluster, primary = start_cluster(options, 0, appendfsync="always")
     replica, ballast = replica_with_full_disk(cluster, primary, 1)
@@ -124,6 +127,7 @@ def test_no_hand_over_to_a_replica_with_a_full_disk(options):
     all_hold(cluster, [primary, replica], 100)
 
 
+@pytest.mark.extended
 def test_a_healthy_replica_is_elected_before_one_with_a_full_disk(options):
     cluster, primary, healthy = start_cluster(options)
     failing, _ = replica_with_full_disk(cluster, primary, 2)
@@ -134,6 +138,7 @@ def test_a_healthy_replica_is_elected_before_one_with_a_full_disk(options):
     equal(role(failing), "slave")
 
 
+@pytest.mark.extended
 def test_a_failover_is_refused_as_soon_as_the_disk_has_failed(options):
     """The request follows the failed write at once, before the next tick or message of the cluster bus."""
     cluster, primary = start_cluster(options, 0)
@@ -146,6 +151,7 @@ def test_a_failover_is_refused_as_soon_as_the_disk_has_failed(options):
         contains(str(client("CLUSTER", "FAILOVER")), "cannot write to its disk")
 
 
+@pytest.mark.extended
 def test_a_forced_primary_with_a_full_disk_does_not_come_back_with_less(options):
     cluster, first = start_cluster(options, 0)
     second, ballast = replica_with_full_disk(cluster, first, 1)
@@ -164,7 +170,7 @@ def test_a_primary_that_restarts_with_less_gives_way(options):
             file.truncate(2000)
 
     for files, damage in ((NO_FILES, None), (RDB, None), (AOF, cut_aof)):
-        cluster, primary, replica = start_cluster(options, **files)
+        cluster, primary, replica = start_cluster(options, timeout_ms=NODE_TIMEOUT_MS, **files)
         write(primary, 0, 50)
         if files is RDB:
             primary.call("SAVE")
@@ -178,6 +184,7 @@ def test_a_primary_that_restarts_with_less_gives_way(options):
         kill_all(cluster)
 
 
+@pytest.mark.extended
 def test_a_primary_that_restarts_with_less_answers_no_query_over_all_shards(options):
     cluster, primary, replica = start_cluster(options, cluster_require_full_coverage="no", **NO_FILES)
     other = cluster.servers[1]
@@ -195,6 +202,7 @@ def test_a_primary_that_restarts_with_less_answers_no_query_over_all_shards(opti
             contains(client("TS.QUERYINDEX", "kind=a"), b"TRYAGAIN")
 
 
+@pytest.mark.extended
 def test_a_primary_that_restarts_with_everything_keeps_its_role(options):
     """PINGs advance the replica's offset, and are in no file."""
     for files in (AOF, RDB):
@@ -218,7 +226,7 @@ def test_a_primary_that_restarts_with_everything_keeps_its_role(options):
 
 def test_a_replica_that_joined_after_the_last_write_has_more(options):
     for files in (NO_FILES, RDB):
-        cluster, primary = start_cluster(options, 0, **files)
+        cluster, primary = start_cluster(options, 0, NODE_TIMEOUT_MS, **files)
         cluster.wait_until_agreed()
         write(primary, 0, 100, confirmed_by=0)
         replica = add_replica(cluster, primary)
@@ -229,6 +237,7 @@ def test_a_replica_that_joined_after_the_last_write_has_more(options):
         kill_all(cluster)
 
 
+@pytest.mark.extended
 def test_a_replica_that_nodes_conf_does_not_list_as_one_has_more(options):
     cluster, primary = start_cluster(options, 0, **NO_FILES)
     cluster.wait_until_agreed()
@@ -244,6 +253,7 @@ def test_a_replica_that_nodes_conf_does_not_list_as_one_has_more(options):
     wait_until_serves(replica, 100)
 
 
+@pytest.mark.extended
 def test_a_replica_from_an_abandoned_history_does_not_take_over(options):
     cluster, primary, replica = start_cluster(options, cluster_replica_validity_factor=0, **RDB)
     write(primary, 0, 10)
@@ -265,6 +275,7 @@ def test_a_replica_from_an_abandoned_history_does_not_take_over(options):
     all_hold(cluster, [primary, replica], 30)
 
 
+@pytest.mark.extended
 def test_a_cache_does_not_come_back_with_the_file_of_an_old_synchronisation(options):
     cluster, primary = start_cluster(options, 0, **NO_FILES)
     cluster.wait_until_agreed()
@@ -277,6 +288,7 @@ def test_a_cache_does_not_come_back_with_the_file_of_an_old_synchronisation(opti
     all_hold(cluster, [primary, replica], 0)
 
 
+@pytest.mark.extended
 def test_a_backup_restored_into_a_stopped_cluster_stays(options):
     cluster, primary, replica = start_cluster(options, **RDB)
     write(primary, 0, 50)
@@ -290,6 +302,7 @@ def test_a_backup_restored_into_a_stopped_cluster_stays(options):
     all_hold(cluster, [primary, replica], 50)
 
 
+@pytest.mark.extended
 def test_an_offset_from_another_shard_ranks_nobody(options):
     cluster, primary, replica = start_cluster(options)
     write(primary, 0, 10)
@@ -308,6 +321,7 @@ def test_an_offset_from_another_shard_ranks_nobody(options):
     all_hold(cluster, [replica, other, newcomer], 10)
 
 
+@pytest.mark.extended
 def test_a_forced_promotion_drops_the_keys_of_another_shard(options):
     cluster, primary, replica = start_cluster(options)
     write(primary, 0, 10)
@@ -326,6 +340,7 @@ def move_slot(cluster, slot, source, target):
     eventually(lambda: all(any(a <= slot <= b for a, b in nodes_seen_by(s)[node_id(target)].ranges) for s in cluster.servers))
 
 
+@pytest.mark.extended
 def test_a_replica_that_never_caught_up_waits_for_the_better_copy(options):
     cluster, first, second, late = start_cluster(options, 2, cluster_replica_validity_factor=0)
     write(first, 0, 10, 2)
@@ -350,6 +365,7 @@ def test_a_replica_that_never_caught_up_waits_for_the_better_copy(options):
     all_hold(cluster, [second, late], 100)
 
 
+@pytest.mark.extended
 def test_all_restart_and_a_primary_has_lost_its_volume(options):
     for files in (AOF, RDB):
         cluster, primary, *replicas = start_cluster(options, 2, **files)
@@ -377,6 +393,7 @@ def test_all_restart_and_a_primary_has_lost_its_volume(options):
         kill_all(cluster)
 
 
+@pytest.mark.extended
 def test_a_restarted_replica_waits_for_a_primary_that_is_only_late(options):
     cluster, primary, replica = start_cluster(options)
     write(primary, 0, 50)
@@ -390,6 +407,7 @@ def test_a_restarted_replica_waits_for_a_primary_that_is_only_late(options):
     all_hold(cluster, [primary, replica], 100)
 
 
+@pytest.mark.extended
 def test_a_replica_has_every_write_that_was_acknowledged(options):
     """No cluster. The primary is killed right after a reply, while other clients keep it busy."""
 

@@ -81,6 +81,7 @@ def write_until_refused(port, key, acknowledged):
         pass
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(10, rounds=100)
 def test_a_primary_stands_still_and_no_clock_shows_it(options):
     """As in a virtual machine that is paused. What it acknowledges when it goes on would be lost: its replica took over."""

@@ -76,7 +76,7 @@ def interrupted_after(orders, options):
         server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_interrupted_anywhere_and_run_again(options):
     # Side by side: most of it is waiting for the nodes to hear of each other.
     with ThreadPoolExecutor(3) as pool:
@@ -113,6 +113,7 @@ def test_a_cluster_that_is_made_is_left_alone(options):
     equal(len(nodes_seen_by(left)), 1)
 
 
+@pytest.mark.extended
 def test_another_cluster_is_not_swallowed(options):
     cluster = Cluster(options.server, nodes=7, node_timeout_ms=NODE_TIMEOUT_MS)
     ours, other = cluster.servers[:6], cluster.servers[5:]

@@ -19,7 +19,7 @@ SYNCHRONOUS = {"target_sync_replicas": -1, "cluster_voters": "all"}
 
 
 def formed(options, shards, replicas, **server_options):
-    cluster = ShapedCluster(options.server, shards, replicas, **server_options)
+    cluster = ShapedCluster(options.server, shards, replicas, **{"cluster_node_timeout": 2000, **server_options})
     for _ in range(shards * (1 + replicas)):
         cluster.add()
     cluster.wait_for("done")
@@ -57,6 +57,7 @@ def count_moved(before, after):
     return sum(before[slot].isdisjoint(after[slot]) for slot in before)
 
 
+@pytest.mark.extended
 def test_forms_repairs_grows_and_drains(options):
     cluster = ShapedCluster(options.server, 3, 1, cluster_join_secret="open sesame", cluster_node_timeout=5000, **SYNCHRONOUS)
     first = cluster.add(availability_zone="a")
@@ -101,6 +102,7 @@ def test_forms_repairs_grows_and_drains(options):
     finish(writer)
 
 
+@pytest.mark.extended
 def test_admits_only_nodes_that_prove_the_secret(options):
     path = os.path.join(temporary_directory(), "secret")
     with open(path, "w") as file:
@@ -128,6 +130,7 @@ def test_admits_only_nodes_that_prove_the_secret(options):
     eventually(lambda: not not_ready_because(stranger), 60, "a spare is ready")
 
 
+@pytest.mark.extended
 def test_keeps_the_only_copy(options):
     cluster = formed(options, 3, 0)
     first, second, last = cluster.servers
@@ -166,6 +169,7 @@ def test_one_command_starts_a_drain_on_any_node(options):
     eventually(lambda: "drained" in cluster.roles().values(), 60, "the node is drained")
 
 
+@pytest.mark.extended
 def test_a_changed_file_changes_the_shape(options):
     cluster = formed(options, 1, 1, cluster_node_timeout=15000)
     first, second = cluster.servers
@@ -247,7 +251,7 @@ def test_an_existing_cluster_adopts_a_shape(options):
     old.check()
 
 
-@pytest.mark.long_only
+@pytest.mark.release
 def test_grows_and_shrinks_by_the_shape_alone(options):
     for server_options in ({}, SYNCHRONOUS):
         cluster = formed(options, 3, 1, cluster_node_timeout=5000, **server_options)
@@ -279,7 +283,7 @@ def test_grows_and_shrinks_by_the_shape_alone(options):
             server.kill()
 
 
-@pytest.mark.long_only
+@pytest.mark.release
 def test_changes_the_number_of_replicas(options):
     cluster = formed(options, 3, 1, cluster_node_timeout=5000)
     writer = writer_for(cluster)

@@ -2,6 +2,8 @@
 
 import os
 
+import pytest
+
 from support.resp import ReplyError
 from support.scenario import equal
 from support.one_shard import cluster_shard, group_shard, is_primary, primary_of, wait_until_in_sync
@@ -36,9 +38,11 @@ def check_hand_over(start, binary):
     equal(len({server.call("DEBUG", "DIGEST") for server in servers}), 1, "different digests")
 
 
+@pytest.mark.extended
 def test_the_primary_of_a_shard_hands_over(options):
     check_hand_over(cluster_shard, options.server)
 
 
+@pytest.mark.extended
 def test_the_primary_of_a_group_hands_over(options):
     check_hand_over(group_shard, options.server)

@@ -42,7 +42,7 @@ def reports_are_sound(cluster):
 
 @pytest.mark.sanitized
 def test_by_hand_under_load(options):
-    cluster = built(options)
+    cluster = built(options, NO_FAILOVER_MS)
     writer = ClusterWriter([s.port for s in cluster.servers]).start()
     # Each in another shard: primaries do not vote twice about one of them within two node timeouts.
     for slot, how in ((0, ()), (6000, ()), (12000, ("FORCE",)), (0, ("TAKEOVER",))):
@@ -84,6 +84,7 @@ def offsets_agree(cluster):
         eventually(lambda: primary.call("DBSIZE") == server.call("DBSIZE"), 30, "as many keys")
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_by_kill_under_load(options):
     cluster = built(options, appendfsync="always")
@@ -116,6 +117,7 @@ def test_by_kill_under_load(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_all_at_once(options):
     cluster = built(options, NO_FAILOVER_MS, appendfsync="always")
     client = ClusterClient([s.port for s in cluster.servers])
@@ -139,7 +141,7 @@ def test_all_at_once(options):
         server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_slots_lost_while_loading(options):
     """A primary comes back and hears while it loads that others have most of its slots: none of their keys stays, neither in
     memory nor in its log, where a fix would take them for the slot's latest."""
@@ -173,7 +175,7 @@ def test_slots_lost_while_loading(options):
         back.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_killed_while_the_replica_loads(options):
     """Two primaries die when their replicas have all of their data and load it: each takes over with everything. One replica
     knew the shard before and may stand with data of any age, the other is new to it and may not."""
@@ -217,6 +219,7 @@ def test_killed_while_the_replica_loads(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_replicas_follow_the_heir(options):
     """Three replicas of one primary: after its death two of them follow the third, with partial resyncs."""
     cluster = Cluster(options.server, 6, NODE_TIMEOUT_MS, repl_diskless_sync_delay=0, cluster_allow_replica_migration="no")
@@ -252,6 +255,7 @@ def test_replicas_follow_the_heir(options):
         server.kill()
 
 
+@pytest.mark.extended
 def test_host_names_are_told(options):
     cluster = built(options, NO_FAILOVER_MS)
     for number, server in enumerate(cluster.servers):

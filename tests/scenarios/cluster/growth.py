@@ -159,6 +159,7 @@ def test_who_loads_tells_of_the_cluster(options):
     equal(loads(), True)
 
 
+@pytest.mark.extended
 def test_without_a_pause(options):
     failures = collections.Counter()
     for nodes in options.nodes:

@@ -100,6 +100,7 @@ def test_a_declared_shape_admits_a_node_without_the_option(options):
     equal(rules_of(late), RULES)
 
 
+@pytest.mark.extended
 def test_nodes_with_other_rules_are_refused(options):
     own = lone_node(options.server, cluster_hash_prefixes=RULES)
     others = [lone_node(options.server, cluster_hash_prefixes="wp:"), lone_node(options.server), lone_node(options.reference)]
@@ -127,7 +128,7 @@ def queue_commands():
         yield "APPEND", f"other:{number % 20}", number
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("of_source, of_target", [(None, RULES), (RULES, RULES), (RULES, "other:")], ids=["added", "same", "changed"])
 def test_copy_backup_and_restore(options, of_source, of_target):
     source, target = (EqualShards(options.server, 2, cluster_hash_prefixes=rules) for rules in (of_source, of_target))
@@ -164,6 +165,7 @@ def test_a_copy_keeps_the_compaction_rules_that_fit_the_target(options):
     equal(["sum" in str(target.source.call("TS.INFO", key)) for key in ("wp:kept", "wp:split")], [True, False])
 
 
+@pytest.mark.extended
 def test_status_and_copy_propose_a_rule(options):
     cluster, proposal = ProxiedShards(options.server), "cluster-hash-prefixes 'bull:*:'"
     assert proposal not in tool(options.server, "status", cluster.source.address)

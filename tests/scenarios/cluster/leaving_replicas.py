@@ -6,10 +6,13 @@ With those keys it would claim their slots at the next start, and could take the
 import itertools
 import os
 
+import pytest
+
 from support.cluster import Cluster, info_of, node_id
 from support.scenario import contains, equal
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 FILES = ({"appendonly": "yes"}, {"appendonly": "no", "save": "3600 1"}, {"appendonly": "no", "save": ""})
 WAYS_OUT = (("RESET", "SOFT"), ("RESET", "HARD"), ("REPLICATE", "NO", "ONE"))
 

@@ -18,13 +18,14 @@ def highest_epoch(servers):
     return max(int(info_of(server)["cluster_current_epoch"]) for server in servers)
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(6, rounds=30)
 def test_every_lost_primary_gets_a_successor(options):
     disks = SlowDisks()
     settings = {"appendonly": "no", "repl_diskless_sync_delay": 0, "cluster_allow_replica_migration": "no"}
     if options.synchronous:
         settings |= {"target_sync_replicas": -1, "min_sync_replicas": 0}
-    cluster = Cluster(options.server, options.shards * (1 + options.replicas), prefix=disks.prefix, **settings)
+    cluster = Cluster(options.server, options.shards * (1 + options.replicas), 2000, prefix=disks.prefix, **settings)
     cluster.create(options.replicas)
     for number in range(options.rounds):
         cluster.start().wait_until_agreed()

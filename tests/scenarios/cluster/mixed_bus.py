@@ -2,6 +2,8 @@
 
 import itertools
 
+import pytest
+
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by, redis_cli
 from support.cluster_client import ClusterClient
 from support.process import Server
@@ -59,6 +61,7 @@ def test_meet_and_redirect(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_slots_move_between_them(options):
     first, second = two_nodes(options, "ours")
     first.call("SET", "k2", "v2")
@@ -70,6 +73,7 @@ def test_slots_move_between_them(options):
         equal(holder.call("GET", "k2"), b"v2")
 
 
+@pytest.mark.extended
 def test_a_newcomer_whose_only_acquaintance_leaves(options):
     """It knows everybody from the one it met, who left before telling the others: they learn of it all the same."""
     members = [Server(binary, cluster_enabled="yes", cluster_node_timeout=NODE_TIMEOUT_MS).start()
@@ -90,6 +94,7 @@ def test_a_newcomer_whose_only_acquaintance_leaves(options):
         eventually(lambda: sorted(n.port for n in nodes_seen_by(server).values()) == sorted(s.port for s in left), 60, f"{server} knows those who stay")
 
 
+@pytest.mark.extended
 def test_failure_of_either_is_seen(options):
     for who in ("ours", "theirs"):
         first, second = two_nodes(options, who, NODE_TIMEOUT_MS)
@@ -102,6 +107,7 @@ def test_failure_of_either_is_seen(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_six_nodes_with_failover_across(options):
     """Primaries and replicas of both kinds: every failover crosses from one kind to the other."""
     binaries = list(itertools.islice(itertools.cycle((options.server, options.reference)), 6))

@@ -21,12 +21,12 @@ from support.slots import key_slot
 from support.wait import eventually
 from support.writer import ClusterWriter
 
-pytestmark = [pytest.mark.extended, pytest.mark.long_form(30, layout="all", long=True, rounds=10, seed=1)]
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(30, layout="all", long=True, rounds=10)]
 SETTINGS = {
     "layout": "a",
     "long": False,  # all steps of each kind, with more data
-    "rounds": 0,  # random sequences after the cases
-    "seed": None,  # of the first round
+    "rounds": 1,  # random sequences after the cases
+    "seed": 1,  # of the first round
 }
 
 NODE_TIMEOUT_MS = 5000
@@ -240,6 +240,7 @@ def all_steps(mixed):
         mixed.restart(server, ("SIGTERM", "SIGKILL")[number % 2])
 
 
+@pytest.mark.release
 def test_every_step(options):
     for layout in LAYOUTS if options.layout == "all" else [options.layout]:
         print(f"  layout {layout}: {LAYOUTS[layout]}", flush=True)
@@ -289,9 +290,9 @@ def random_steps(options, seed):
         mixed.end()
 
 
-@pytest.mark.long_only
+@pytest.mark.seeded
+@pytest.mark.release
 def test_random_sequences(options):
-    seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 31)
     for number in range(options.rounds):
-        random_steps(options, seed + number)
+        random_steps(options, options.seed + number)
         process.end_all()

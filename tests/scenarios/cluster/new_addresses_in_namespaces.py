@@ -13,7 +13,7 @@ from support.moving import NODES, Host, Hosts, moves
 from support.scenario import equal
 from support.wait import eventually
 
-pytestmark = [pytest.mark.timed, pytest.mark.extended, pytest.mark.long_form(30, rounds=50), pytest.mark.in_child(launch=namespaces.run_inside)]
+pytestmark = [pytest.mark.timed, pytest.mark.release, pytest.mark.long_form(30, rounds=50), pytest.mark.in_child(launch=namespaces.run_inside)]
 SETTINGS = {
     "rounds": 3,  # moves of the whole cluster
 }

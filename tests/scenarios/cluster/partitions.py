@@ -20,7 +20,7 @@ from support.resp import Client, Error
 from support.slots import key_slot
 from support.wait import eventually
 
-pytestmark = [pytest.mark.timed, pytest.mark.extended, pytest.mark.long_form(60, rounds=100), pytest.mark.in_child(launch=namespaces.run_inside)]
+pytestmark = [pytest.mark.timed, pytest.mark.release, pytest.mark.long_form(60, rounds=100), pytest.mark.in_child(launch=namespaces.run_inside)]
 SETTINGS = settings(node_timeout_ms=3000, ballast=300)
 
 SHAPES = []
@@ -361,10 +361,11 @@ def any_paths(r, net):
             net.heal()
 
 
-# What CI has time for.
+# The short form.
 SHORT = (primary_alone, two_against_one, three_sides, one_way_nobody_hears_the_primary, two_primaries_apart, far_away_and_lossy)
 
 
+@pytest.mark.seeded
 def test_rounds(options):
     with namespaces.Network(6) as network:
         NETWORK.update({host.address: host for host in network.hosts})

@@ -9,12 +9,13 @@ from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 SYNC = {"target_sync_replicas": -1}
 KEYS = [f"key:{number}" for number in range(100)]
 
 
 def formed(options, shards, replicas, spares=0, **server_options):
-    cluster = ShapedCluster(options.server, shards, replicas, **server_options)
+    cluster = ShapedCluster(options.server, shards, replicas, **{"cluster_node_timeout": 2000, **server_options})
     for _ in range(shards * (1 + replicas)):
         cluster.add()
     cluster.wait_for("done")
@@ -97,7 +98,6 @@ def test_one_large_slot_evicts_nothing(options):
     assert_shrink_waits_for_memory(cluster, 8_000_000)
 
 
-@pytest.mark.extended
 def test_a_shard_is_repaired_during_a_shrink(options):
     cluster = formed(options, 4, 1, **SYNC)
     cluster.servers[0].call("CLUSTER", "PLAN", "PAUSE")
@@ -132,7 +132,7 @@ def test_no_shard_gives_up_a_replica_that_it_needs(options):
 
 
 def test_replica_migration_leaves_the_replicas_that_writes_need(options):
-    cluster = Cluster(options.server, 9, repl_diskless_sync_delay=0, min_sync_replicas=2, **SYNC)
+    cluster = Cluster(options.server, 9, 2000, repl_diskless_sync_delay=0, min_sync_replicas=2, **SYNC)
     cluster.create(replicas=2)
     broken, *healthy = cluster.servers[:3]
     eventually(lambda: all(accepts_writes(primary) for primary in cluster.servers[:3]), 60, "all shards accept writes")

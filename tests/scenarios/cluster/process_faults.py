@@ -15,7 +15,7 @@ from support.fault_rounds import Harness, settings
 from support.resp import ReplyError
 from support.wait import TimedOut, eventually
 
-pytestmark = [pytest.mark.extended, pytest.mark.long_form(60, rounds=200)]
+pytestmark = [pytest.mark.release, pytest.mark.long_form(60, rounds=200)]
 SETTINGS = settings(node_timeout_ms=2500, ballast=1500)
 
 FAULTS = []
@@ -379,7 +379,7 @@ def anything(r):
         r.sleep(0, 1.2 * r.timeout_s)
 
 
-# What CI has time for: the kinds that differ most.
+# The short form: the kinds that differ most.
 SHORT = (
     primary_killed_for_long, primary_and_replica_killed, killed_during_aof_rewrite, primary_killed_during_full_sync,
     reshard_and_target_killed, killed_during_failover_by_hand, primary_frozen_longer_than_the_node_timeout,
@@ -395,6 +395,7 @@ def all_run(harness):
         server.wait_until_ready(60)
 
 
+@pytest.mark.seeded
 def test_rounds(options):
     harness = Harness(options, lambda: all_run(harness))
     harness.run(FAULTS, SHORT)

@@ -3,6 +3,8 @@ what becomes of listeners when a slot leaves."""
 
 import glob
 
+import pytest
+
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.peak_memory import peak_bytes
 from support.process import Server
@@ -62,6 +64,7 @@ def every_link_is_up(servers):
         )  # fmt: skip
 
 
+@pytest.mark.extended
 def test_messages_reach_every_node(options):
     cluster = mixed_cluster(options)
     clients = [listener(server, "SUBSCRIBE", "news") for server in cluster.servers]
@@ -85,6 +88,7 @@ def test_messages_reach_every_node(options):
     assert int(info["cluster_stats_messages_publish_sent"]) > 500, info
 
 
+@pytest.mark.extended
 def test_a_large_message_holds_up_nobody(options):
     cluster = Cluster(options.server, nodes=3, node_timeout_ms=5000, appendonly="no")
     cluster.create(replicas=0)
@@ -112,6 +116,7 @@ def test_the_links_share_one_copy_of_a_large_message(options):
     eventually(lambda: int(sender.info()["used_memory"]) - used < len(message), 60, "the message is freed")
 
 
+@pytest.mark.extended
 def test_shard_messages_stay_in_the_shard(options):
     cluster = mixed_cluster(options)
     ours, theirs, third, replica = cluster.servers
@@ -129,6 +134,7 @@ def test_shard_messages_stay_in_the_shard(options):
         assert isinstance(reply, Error) and reply.startswith(b"CROSSSLOT"), reply
 
 
+@pytest.mark.extended
 def test_a_slot_that_leaves_ends_its_shard_channels(options):
     cluster = mixed_cluster(options)
     ours, theirs, _, replica = cluster.servers
@@ -143,6 +149,7 @@ def test_a_slot_that_leaves_ends_its_shard_channels(options):
         equal(client("PING"), b"PONG")
 
 
+@pytest.mark.extended
 def test_replicas_hear_their_primary(options):
     for primary_binary, replica_binary in (
         (options.server, options.server), (options.server, options.reference), (options.reference, options.server),

@@ -76,6 +76,7 @@ def wait_until_saved(*servers):
         eventually(lambda: server.info("cluster")["shared_settings_unsaved"] == "0", 60, f"{server} has saved the settings")
 
 
+@pytest.mark.extended
 def test_every_command_reaches_every_node_and_survives_a_restart_of_all(options):
     cluster = Shards(options.server, appendonly="no", save="")
     replica = cluster.add_replica(cluster.source)
@@ -160,6 +161,7 @@ def test_a_node_that_was_down_catches_up_before_it_serves(options):
     equal(entries(late)["user", "shop"][b"lacking"], [])
 
 
+@pytest.mark.extended
 def test_a_change_needs_a_majority_and_outlives_failovers(options):
     cluster = Shards(options.server, node_timeout_ms=4000)
     heirs = [cluster.add_replica(primary) for primary in (cluster.source, cluster.target)]
@@ -225,6 +227,7 @@ def test_concurrent_changes_of_one_user_all_count(options):
         equal(sorted(server.call("ACL", "GETUSER", "shop")[7].split()), sorted(b"~key%d" % n for n in range(18)))
 
 
+@pytest.mark.extended
 def test_shared_entries_win_over_files_until_they_are_unshared(options):
     cluster = Shards(options.server)
     node = cluster.source
@@ -255,6 +258,7 @@ def test_shared_entries_win_over_files_until_they_are_unshared(options):
     equal((option(node, "hz"), logs_in(node, "shop", "file-secret")), ("20", True))
 
 
+@pytest.mark.extended
 def test_a_shared_appendonly_loses_no_key(options):
     cluster = Shards(options.server, appendonly="no")
     late = cluster.source
@@ -279,6 +283,7 @@ def test_a_shared_appendonly_loses_no_key(options):
     equal((late.call("GET", "{b}saved"), option(late, "appendonly")), (b"3", "yes"))
 
 
+@pytest.mark.extended
 def test_a_shard_keeps_one_set_of_functions(options):
     cluster = Shards(options.server, node_timeout_ms=4000, appendfsync="always")
     primary, replicas = cluster.source, [cluster.add_replica(cluster.source) for _ in range(2)]
@@ -352,8 +357,9 @@ def test_the_password_of_the_nodes_changes_while_one_is_down(options):
     assert not any(logs_in(server, password) for server in cluster.servers for password in ("old", "new"))
 
 
+@pytest.mark.extended
 def test_a_group_with_a_witness(options):
-    with Group(options.server, witnesses=1, requirepass="old", masterauth="old") as group:
+    with Group(options.server, witnesses=1, requirepass="old", masterauth="old", cluster_node_timeout=2000) as group:
         primary, (replica,) = group.primary(), group.replicas()
         witness = group.nodes[-1]
         apply(witness, "FUNCTION", "LOAD", library("price", 1), login=["old"])
@@ -373,8 +379,9 @@ def test_a_group_with_a_witness(options):
         assert not logs_in(witness, "shop", "first-secret")
 
 
+@pytest.mark.extended
 def test_a_cluster_that_grows_and_loses_a_volume_needs_no_further_command(options):
-    cluster = ShapedCluster(options.server, 3, 1, target_sync_replicas=-1)
+    cluster = ShapedCluster(options.server, 3, 1, target_sync_replicas=-1, cluster_node_timeout=2000)
     for _ in range(6):
         cluster.add()
     cluster.wait_for("done")
@@ -412,6 +419,7 @@ def test_a_node_that_cannot_catch_up_gets_no_slots(options):
     equal(entries(added), {})
 
 
+@pytest.mark.extended
 def test_the_remaining_nodes_go_on_when_most_keepers_are_forgotten(options):
     cluster = Shards(options.server, node_timeout_ms=4000)
     heirs = [cluster.add_replica(primary) for primary in (cluster.source, cluster.target)]
@@ -444,7 +452,9 @@ def test_differences_show_without_cluster_apply(options):
     odd.call("FUNCTION", "LOAD", library("price", 1))
     odd.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     expected = [f"The nodes differ in their {what}: see {odd.address}" for what in ("users", "functions", "maxmemory-policy")]
-    eventually(lambda: all(text in tool(options.server, "status", odd.address) for text in expected), 30, "the status shows them")
+    eventually(
+        lambda: all(text in tool(options.server, "status", odd.address, "--timeout=60") for text in expected), 30, "the status shows them"
+    )
     eventually(lambda: counts() == [1, 1, 1], what="another node counts them too")
     contains(repr(http.get(port, "/metrics")), "redis_nodes_with_other_users 1")
     eventually(lambda: expected[0] in repr(http.get(port, "/")))
@@ -456,6 +466,7 @@ def test_differences_show_without_cluster_apply(options):
     eventually(lambda: counts() == [0, 0, 0])
 
 
+@pytest.mark.extended
 def test_a_backup_has_the_settings_on_request(options):
     source, target = Shards(options.server), Shards(options.server)
     source.source.call("SET", "{b}", 1)

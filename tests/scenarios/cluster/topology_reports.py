@@ -41,6 +41,7 @@ def test_zones_shard_ids_and_statistics(options):
     eventually(lambda: info_of(source).items() >= {(f"cluster_slot_migration_{name}", str(value)) for name, value in wanted.items()})
 
 
+@pytest.mark.extended
 def test_failed_nodes_are_counted(options):
     cluster = Shards(options.server, node_timeout_ms=1000)
     fields = ["cluster_nodes_fail", "cluster_voting_nodes_fail", "cluster_nodes_pfail", "cluster_voting_nodes_pfail"]

@@ -76,6 +76,7 @@ def fail_over_and_regain(cluster, writer, lost):
     assert_nothing_is_lost(cluster, writer)
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(10, shards=15, growths="abc", node_timeout_ms=5000)
 def test_loses_each_zone_and_no_write(options):
     # A shard that has lost its only replica goes on accepting writes.
@@ -100,10 +101,12 @@ def test_loses_each_zone_and_no_write(options):
     writer.end()
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("builds")
 @pytest.mark.long_form(2)
 def test_a_rolling_upgrade_spreads_the_voters(options):
-    cluster = ShapedCluster(options.previous or build_release("0.3.0"), 4, 1, target_sync_replicas=-1, min_sync_replicas=0)
+    cluster = ShapedCluster(
+        options.previous or build_release("0.3.0"), 4, 1, target_sync_replicas=-1, min_sync_replicas=0, cluster_node_timeout=2000
+    )
     add_nodes(cluster, 8)
     cluster.wait_for("done")
     writer = fill_and_write(cluster)
@@ -147,8 +150,9 @@ def test_status_has_a_remedy_for_a_synchronous_shard_in_one_zone(options):
     assert is_spread() and not names_remedy()
 
 
+@pytest.mark.extended
 def test_nodes_that_are_named_zone_by_zone(options):
-    cluster = ShapedCluster(options.server, 3, 1)
+    cluster = ShapedCluster(options.server, 3, 1, cluster_node_timeout=2000)
     for zone in "aaabbb":
         cluster.add(availability_zone=zone)
     cluster.wait_for("done")
@@ -159,8 +163,9 @@ def test_nodes_that_are_named_zone_by_zone(options):
     wait_for_failover(cluster, kill_zone(cluster, "a"))
 
 
+@pytest.mark.extended
 def test_explicit_voters_are_respected(options):
-    cluster = ShapedCluster(options.server, 4, 1, cluster_voters="primaries")
+    cluster = ShapedCluster(options.server, 4, 1, cluster_voters="primaries", cluster_node_timeout=2000)
     add_nodes(cluster, 8)
     cluster.wait_for("done")
     # By default one of the replicas would vote, because one zone has half of the primaries.

@@ -30,6 +30,8 @@ def two_servers(options, **of_source):
     return new_server(options, **SOURCE, **of_source), new_server(options)
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_everything_goes_from_a_server_through_a_cluster_to_a_group(options):
     server, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
@@ -57,6 +59,8 @@ def test_everything_goes_from_a_server_through_a_cluster_to_a_group(options):
     equal((server.call("FT._LIST"), len(server.call("FUNCTION", "LIST"))), ([b"books"], 1))
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 @pytest.mark.long_form(2, rounds=100_000)
 def test_every_write_command_reaches_a_server_and_a_cluster(options):
     """The keys have no hash tags, so the cluster cannot run the commands with several keys as they are."""
@@ -134,6 +138,8 @@ def test_filters(options):
     equal(sorted(contents(target)), [(0, b"own"), (2, b"a:1")])
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 def test_the_target_is_read_only_and_expires_nothing_until_the_cut_over(options):
     source, port, proxy_port = new_server(options, **SOURCE), free_port(), free_port()
     target = EqualShards(options.server, 1, proxy_port=proxy_port).source
@@ -195,6 +201,7 @@ def test_transactions_across_shards_are_copied(options):
     assert "again" not in follower.output()
 
 
+@pytest.mark.extended
 def test_compare_names_the_differences(options):
     source, target = two_servers(options, hash_max_listpack_entries=0)
     for server in (source, target):
@@ -219,15 +226,19 @@ def test_compare_names_the_differences(options):
         )
     with writes_to(source, itertools.repeat(("INCR", "busy"))) as writes:
         writes.wait_for_writes(1, 120)
-        for _ in range(5):  # a busy machine can stall the writer
-            if "1 changed meanwhile" in (output := tool(options.server, "compare", *sides(source, target), exit_code=1)):
-                break
+
+        def comparison_during_a_write():  # a busy machine can stall the writer
+            output = tool(options.server, "compare", *sides(source, target), exit_code=1)
+            return "1 changed meanwhile" in output and output
+
+        output = eventually(comparison_during_a_write, 120)
     equal({line for line in output.splitlines() if line.startswith(("db ", "function "))}, {
         *(f'db 0 key "{key}": the values differ' for key in ("attribute", "field", "order", "stream", "type", "vector")), 'db 0 key "expiry": the expiry times differ',
         'db 0 key "left": only on the source', 'db 2 key "right\\n": only on the target', 'function library "lib": only on the source',
     })  # fmt: skip
 
 
+@pytest.mark.extended
 def test_each_side_has_its_own_user_and_certificates(options):
     arguments, servers = [], []
     for side, user in zip(("from", "to"), ("copy-source", "copy-target")):
@@ -279,6 +290,7 @@ def test_the_name_of_the_host_is_sent_with_tls(options):
     equal(names, ["localhost", "localhost", None, None])
 
 
+@pytest.mark.extended
 def test_a_scan_follows_a_cluster(options):
     source, target = EqualShards(options.server, 2), new_server(options)
     copy(options, source, target, "--scan", "--follow", exit_code=1, says="notify-keyspace-events to EA")
@@ -320,6 +332,7 @@ def test_changes_above_the_size_limit_of_the_target(options):
     follower.reports("too large for the target").ends("Raise its proto-max-bulk-len", exit_code=1)
 
 
+@pytest.mark.extended
 def test_a_scan_and_a_comparison_read_few_large_values_at_once(options):
     source, target = two_servers(options, rdbcompression="no")
     send(source, [("SETRANGE", 0, 1 << 20, "x"), *(("COPY", 0, key) for key in range(1, 40))])
@@ -341,6 +354,7 @@ def test_a_member_keeps_its_expiry_when_it_moves_to_another_slot(options):
     assert "again" not in follower.output()
 
 
+@pytest.mark.extended
 def test_refusals(options):
     source, target = new_server(options), new_server(options, databases=1)
     for arguments, text in (

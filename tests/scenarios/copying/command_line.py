@@ -25,6 +25,7 @@ from support.scenario import contains, equal
 from support.wait import eventually
 
 
+@pytest.mark.extended
 def test_each_command_has_its_own_help_with_examples(options):
     commands = re.findall(r"^  ([a-z-]+)  ", tool(options.server, "--help"), re.M)
     assert {"up", "backup", "cut-over"} < set(commands)
@@ -123,6 +124,7 @@ def test_a_misplaced_password_is_not_shown(options, monkeypatch):
         assert ended.returncode in (1, 2, 3) and "sesame" not in ended.stdout + ended.stderr, ended
 
 
+@pytest.mark.extended
 def test_a_missing_remote_is_no_directory(options, monkeypatch):
     isolate_rclone(monkeypatch)
     monkeypatch.chdir(temporary_directory())

@@ -29,7 +29,7 @@ from support.shards import SLOT, cut_replication
 from support.slots import key_slot
 from support.wait import eventually
 
-SETTINGS = {"seeds": 1, "first_seed": 0}
+SETTINGS = {"seeds": 1, "seed": 0, "slots": 200, "keys": 10_000}
 
 
 def snapshots(follower):
@@ -91,10 +91,12 @@ def copy_a_cluster(options, binary):
     copy_through_faults(options, source, source, lambda: source.replace_primary(source.source, replica))
 
 
+@pytest.mark.extended
 def test_a_tessera_cluster(options):
     copy_a_cluster(options, options.server)
 
 
+@pytest.mark.release
 @pytest.mark.against("redis-8", "valkey")
 def test_a_cluster_of_another_vendor(options):
     copy_a_cluster(options, options.reference)
@@ -106,6 +108,7 @@ def test_a_single_server(options):
     copy_through_faults(options, source, source, lambda: (source.kill(), source.start()))
 
 
+@pytest.mark.extended
 def test_a_sentinel_setup(options):
     primary, target = Server(options.reference, **SOURCE).start(), new_server(options)
     replica = Server(options.reference, replicaof=[primary.host, primary.port], **SOURCE).start()
@@ -149,11 +152,11 @@ def test_failover_groups_lose_the_nodes_that_were_named(options):
     assert_same(source, target)
 
 
-@pytest.mark.long_only
-@pytest.mark.long_form(10)
+@pytest.mark.release
+@pytest.mark.long_form(10, slots=3400, keys=50_000)
 @pytest.mark.against("redis-8")
 def test_redis_cli_reshards_both_sides_under_a_copy_and_a_backup(options):
-    keys, path, restored = 50_000, new_path(), new_server(options)
+    keys, path, restored = options.keys, new_path(), new_server(options)
     source, target = EqualShards(options.reference, 3), EqualShards(options.server, 3)
     for node in source.servers:
         node.client().pipeline(("SET", f"fixed:{i}", i) for i in range(keys))
@@ -162,7 +165,7 @@ def test_redis_cli_reshards_both_sides_under_a_copy_and_a_backup(options):
     with writes_to(source):
         for cluster in (source, target):
             redis_cli("--cluster", "reshard", cluster.source.address, "--cluster-from", node_id(cluster.source), "--cluster-to", node_id(cluster.target),
-                      "--cluster-slots", 3400, "--cluster-yes")  # fmt: skip
+                      "--cluster-slots", options.slots, "--cluster-yes")  # fmt: skip
     cut_over(options, source, target)
     assert_same(source, target)
     equal(snapshots(follower), 3)
@@ -172,6 +175,7 @@ def test_redis_cli_reshards_both_sides_under_a_copy_and_a_backup(options):
             equal(restored.call("DBSIZE"), keys)
 
 
+@pytest.mark.extended
 def test_shards_of_the_target_resume_from_different_positions(options):
     source, target = new_server(options, **SOURCE), EqualShards(options.server, 2)
     target.target.call("CONFIG", "SET", "appendonly", "yes")
@@ -193,6 +197,7 @@ def test_shards_of_the_target_resume_from_different_positions(options):
     equal(snapshots(follower) + snapshots(second), 1)
 
 
+@pytest.mark.extended
 def test_the_target_stays_readable_while_a_shard_starts_again(options):
     source, target = new_server(options, repl_backlog_size=16384), new_server(options)
     send(source, [("DEBUG", "POPULATE", 1000), ("SET", "gone", 1)])
@@ -213,6 +218,7 @@ def test_the_target_stays_readable_while_a_shard_starts_again(options):
     assert_same(source, target)
 
 
+@pytest.mark.extended
 def test_the_source_closes_an_idle_connection_during_the_snapshot(options):
     source, target = new_server(options, **SOURCE), new_server(options)
     send(source, [("DEBUG", "POPULATE", 12), ("CONFIG", "SET", "rdb-key-save-delay", 100_000)])
@@ -244,6 +250,7 @@ def test_a_replica_that_is_reset_is_no_target_any_more(options):
     eventually(lambda: replica.call("COPY-STATE")[:2] == [b"", b""], 30, "the positions are gone")
 
 
+@pytest.mark.extended
 def test_a_copy_starts_during_a_migration_and_finds_a_new_shard(options):
     source, target = EqualShards(options.server, 2), new_server(options)
     send(source.source, [*(("RPUSH", f"{{b}}{i}", i) for i in range(3)), *(("SET", f"{{f}}{i}", str(i) * 500_000) for i in range(15))])
@@ -286,10 +293,11 @@ def move_slots_at_random(options, binary, seed):
     assert_same(source, target)
 
 
+@pytest.mark.seeded
 @pytest.mark.long_form(5, seeds=30)
 @pytest.mark.against("redis-8")
 def test_slots_move_back_and_forth_while_the_tool_is_stopped_or_killed(options):
-    for seed in range(options.first_seed, options.first_seed + options.seeds):
+    for seed in range(options.seed, options.seed + options.seeds):
         print(f"seed {seed}")
         move_slots_at_random(options, options.reference if seed % 2 else options.server, seed)
         end_all()

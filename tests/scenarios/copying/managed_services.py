@@ -70,6 +70,7 @@ def test_unknown_contents_are_not_taken_for_none(options):
     tool(options.server, "compare", *sides(service, target), says="no function library is compared")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("hides, pause_s", [([], 3), (["Persistence"], 0.05), (["Persistence", "Commandstats"], 0.05)])
 def test_a_cut_over_names_the_client_that_still_writes(options, hides, pause_s):
     source, target = new_server(options, **SOURCE), new_server(options)
@@ -82,6 +83,7 @@ def test_a_cut_over_names_the_client_that_still_writes(options, hides, pause_s):
     assert_same(source, target)
 
 
+@pytest.mark.extended
 def test_a_scan_notices_that_events_are_off(options):
     source, target = Server(options.reference).start(), new_server(options)
     source.call("SET", "key", 1)

@@ -19,6 +19,7 @@ def gets_keys(target, *keys):
     eventually(lambda: sorted(target.call("KEYS", "*")) == sorted(key.encode() for key in keys), 60, f"the target has {keys}")
 
 
+@pytest.mark.extended
 def test_databases_in_urls(options):
     source, target = servers(options, 2)
     send(source, [("SET", "zero", 1), ("COPY", "zero", "three", "DB", 3)])
@@ -47,6 +48,7 @@ def test_databases_in_urls(options):
         copy(options, source, target, *arguments, exit_code=2, says=text)
 
 
+@pytest.mark.extended
 def test_sources_in_their_own_databases_resume(options):
     (a, b), target = servers(options, 2), EqualShards(options.server, 2, cluster_databases=4)
     chosen = ("--db", 0, "--db", 1, "--map-db", f"{b.address}=0:2", "--map-db", f"{b.address}=1:3")
@@ -91,6 +93,7 @@ def test_a_name_that_exists_twice_is_refused(options):
     equal(contents(target), contents(a) | contents(b))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", [(), ("--scan",)], ids=["psync", "scan"])
 def test_a_source_deletes_only_its_own_keys(options, how):
     a, b, target = servers(options, 3, notify_keyspace_events="EA", save="")

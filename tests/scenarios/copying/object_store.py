@@ -17,7 +17,7 @@ from support.s3 import ACCESS_KEY, isolate_rclone, objects_in, start_s3
 from support.scenario import equal
 from support.wait import eventually
 
-pytestmark = [pytest.mark.extended, pytest.mark.skipif(not shutil.which("rclone"), reason="rclone is not installed")]
+pytestmark = [pytest.mark.release, pytest.mark.skipif(not shutil.which("rclone"), reason="rclone is not installed")]
 
 
 def follow_into(options, place, node, *arguments):

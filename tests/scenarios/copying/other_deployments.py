@@ -48,6 +48,7 @@ def replica_of(primary):
     return replica
 
 
+@pytest.mark.extended
 def test_a_cluster_announces_the_ports_of_another(options):
     live, spare, source = EqualShards(options.server, 2), EqualShards(options.server, 2), holding("old", new_server(options))
     path = backup(options, source)
@@ -72,6 +73,7 @@ def test_a_group_announces_the_port_of_another_server(options):
         equal((live.call("GET", "b"), primary.call("GET", "b")), (b"live", b"old"))
 
 
+@pytest.mark.extended
 def test_a_sentinel_names_an_address_that_leads_elsewhere(options):
     watched, live = holding("old", new_server(options)), holding("live", new_server(options))
     path, sentinel = backup(options, watched), Server(options.reference, sentinel=[], save=None)
@@ -152,6 +154,7 @@ def test_a_server_keeps_its_identity_through_a_failover_and_a_restart(options):
     assert "deployment_id" not in new_server(options, directory=replica.directory).info()
 
 
+@pytest.mark.extended
 def test_a_cluster_keeps_its_identity(options):
     cluster = EqualShards(options.server, 1)
     path = backup(options, cluster.source, "--keep=1")

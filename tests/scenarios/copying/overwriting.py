@@ -73,6 +73,7 @@ TOO_LARGE = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", TOO_LARGE)
 def test_data_that_must_stay_in_memory_is_refused_first(options, name):
     feature, writes = TOO_LARGE[name]
@@ -84,6 +85,7 @@ def test_data_that_must_stay_in_memory_is_refused_first(options, name):
         equal(target.call("KEYS", "*"), [b"old"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("feature", [TIERED, COMPRESSED])
 def test_data_that_can_leave_the_memory_is_accepted(options, feature):
     source, target = new_server(options, **SOURCE), server_with_room(options, 6, **feature)
@@ -103,6 +105,7 @@ def test_a_missing_permission_is_found_first(options):
         equal(target.call("KEYS", "*"), [b"old"])
 
 
+@pytest.mark.extended
 def test_a_history_whose_peak_does_not_fit_is_refused_first(options):
     source, target = new_server(options, **SOURCE), server_with_room(options, 8)
     path, _ = back_up(options, source)

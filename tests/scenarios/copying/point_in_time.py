@@ -5,6 +5,8 @@ import os
 import re
 import time
 
+import pytest
+
 from support.all_types import differences
 from support.backups import backup, digest, fill_with_everything, has_everything, new_path, new_server, restore, send
 from support.cluster_tool import report, tool
@@ -23,6 +25,7 @@ def files_in(path):
     return sorted(glob.glob(f"{path}/changes-*"))
 
 
+@pytest.mark.extended
 def test_the_second_before_a_flush_of_a_cluster(options):
     source, server, cluster = EqualShards(options.server, 3), new_server(options), EqualShards(options.server, 2)
     send(source.source, [("SET", f"{{{tag}}}fixed{i}", i) for tag in "bf" for i in range(20)])
@@ -66,6 +69,7 @@ def test_an_empty_history_deletes_keys_only_by_force(options):
     equal(server.call("DBSIZE"), 0)
 
 
+@pytest.mark.threads
 def test_a_transaction_across_shards_is_restored_wholly(options):
     source, server = ProxiedShards(options.server, node_timeout_ms=120_000), new_server(options)
     (first, slow, last), keys = zip(*sorted(zip(source.servers, KEYS), key=lambda pair: pair[0].call("CLUSTER", "MYSHARDID")))
@@ -104,6 +108,7 @@ def test_swapdb_on_all_shards(options):
         equal(server.client().pipeline([("MGET", *KEYS), ("SELECT", 1), ("MGET", *KEYS)])[::2], [[each] * 3 for each in values])
 
 
+@pytest.mark.extended
 def test_everything_or_a_pattern(options):
     source, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
     path, _ = back_up(options, source)
@@ -152,6 +157,7 @@ def test_everything_or_a_pattern(options):
     equal(sorted(source.call("SMEMBERS", "user:1")), [b"1", b"2", b"3"])
 
 
+@pytest.mark.threads
 def test_gaps_and_damage(options):
     source, target, port = new_server(options, **SOURCE), new_server(options), free_port()
     path, follower = back_up(options, source, "--metrics-address", f"127.0.0.1:{port}")

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from support.all_types import fill_all
 from support.backups import new_server
 from support.copies import EqualShards, assert_same, contents, covered_now, writes_to
@@ -20,6 +22,7 @@ def write_to(deployment):
         writes.wait_for_writes(100, 120)
 
 
+@pytest.mark.extended
 def test_leave_a_managed_service(options):
     start, compare, cut_over = recipe("copy", "Leave a managed service")
     old, new = Server(options.reference, notify_keyspace_events="EA").start(), EqualShards(options.server, 2)
@@ -36,6 +39,7 @@ def test_leave_a_managed_service(options):
     write_to(new)
 
 
+@pytest.mark.extended
 def test_keep_a_second_site(options):
     *steps, lose_first = recipe("copy", "Keep a second site")
     first, second = EqualShards(options.server, 2), new_server(options)

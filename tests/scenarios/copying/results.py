@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from support.backups import new_server, send
 from support.cluster_tool import tool
 from support.copies import (
@@ -71,6 +73,7 @@ def test_force_is_the_former_name_of_two_options(options):
     tool(options.server, "cut-over", "--to", target.address, "--force", says="has ended")
 
 
+@pytest.mark.extended
 def test_only_copied_keys_count(options):
     source, target = new_server(options, **SOURCE), new_server(options)
     source.call("MSET", "shop:1", 1, "user:1", 1, "user:2", 1)

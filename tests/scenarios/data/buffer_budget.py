@@ -50,6 +50,7 @@ def dropped_snapshots(server):
     return int(server.info("stats")["dropped_snapshots"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("port", ["port", "proxy-port"])
 def test_a_forgotten_monitor_is_closed(options, port):
     cluster = port == "proxy-port" and ProxiedShards(options.server)
@@ -64,6 +65,7 @@ def test_a_forgotten_monitor_is_closed(options, port):
     assert all(peak_bytes(node) - peak < 70 * MB for node, peak in zip(nodes, before))
 
 
+@pytest.mark.extended
 def test_values_that_only_replies_hold_evict_nothing(options):
     server = new_server(options, maxmemory="32mb", **CACHE)
     send(server, strings(2))
@@ -139,6 +141,7 @@ def test_the_writes_during_a_synchronisation_may_use_the_reserve(options):
     equal((group.kills(), evicted_keys(server)), (0, 0))
 
 
+@pytest.mark.extended
 def test_a_migration_to_a_frozen_target_is_dropped_and_can_be_repeated(options):
     cluster, writes = new_cluster(options.server, **CACHE), [("SET", f"{{b}}{key}", value) for _, key, value in strings(60)]
     send(cluster.source, writes)
@@ -156,6 +159,7 @@ def test_a_migration_to_a_frozen_target_is_dropped_and_can_be_repeated(options):
     equal((keys_in_slot(cluster.target), evicted_keys(cluster.source)), (len(writes), 0))
 
 
+@pytest.mark.extended
 def test_an_explicit_limit_keeps_its_meaning(options):
     server = new_server(options, maxmemory="16mb", client_output_buffer_limit="normal 80mb 0 0")
     monitor = server.client()
@@ -176,6 +180,7 @@ def test_a_frozen_replica_is_dropped(options):
     equal(evicted_keys(server), 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["strings", "collections", "flushed"])
 def test_a_stalled_snapshot_is_dropped_before_keys_are_evicted(options, kind):
     writes = [("HSET", number % 30, number, os.urandom(2000)) for number in range(20_000)] if kind == "collections" else strings(40)
@@ -186,6 +191,7 @@ def test_a_stalled_snapshot_is_dropped_before_keys_are_evicted(options, kind):
     equal((dropped_snapshots(server), evicted_keys(server)), (1, 0))
 
 
+@pytest.mark.extended
 def test_a_save_on_a_hung_disk_is_dropped_and_repeated(options):
     disks, writes = SlowDisks(), strings(40)
     server = full_cache(options, writes, prefix=disks.prefix, save="3600 1")
@@ -212,7 +218,7 @@ def test_writes_wait_for_a_save_on_a_slow_disk(options):
     equal((dropped_snapshots(server), evicted_keys(server)), (0, 0))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("change", [("HINCRBY", "n", 1), ("EXPIRE", 9999)])
 def test_changes_of_cold_values_do_not_fill_a_stalled_snapshot(options, change):
     server, keys = tiered_server(options, **CACHE), range(40_000)
@@ -233,6 +239,7 @@ def test_a_stalled_snapshot_does_not_fill_the_disk_of_cold_values(options):
     contains(server.log(), "in tiering-dir")
 
 
+@pytest.mark.extended
 def test_a_huge_request_is_in_memory_once(options):
     server = new_server(options, maxmemory="32mb")
     before, value = peak_bytes(server), b"x" * 100_000

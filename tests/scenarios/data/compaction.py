@@ -23,7 +23,7 @@ def wait_until_compact(server):
     eventually(lambda: is_compact(server), 120, "resident memory follows the used memory", interval_s=0.1)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_memory_comes_back_after_deletions(options):
     for thin_out in (fragmenting.thin_out_strings, fragmenting.thin_out_hashes, fragmenting.thin_out_long_strings):
         server = Server(options.server, memory_compaction="no", **DEBUG).start()
@@ -42,7 +42,7 @@ def test_memory_comes_back_after_deletions(options):
         server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cache_whose_values_grow_survives_in_300_mb(options):
     group = MemoryGroup(300 * MB)
     server = Server(options.server, prefix=group.prefix()).start()
@@ -54,7 +54,7 @@ def test_a_cache_whose_values_grow_survives_in_300_mb(options):
     wait_until_compact(server)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_full_container_refuses_writes_or_evicts(options):
     for size in (100, 5000):
         group = MemoryGroup(64 * MB)
@@ -88,6 +88,7 @@ def test_scripts_do_not_overfill_a_container(options):
         assert refusals(client, (("EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, i, "v" * 50_000) for i in range(1500))) > 0
 
 
+@pytest.mark.extended
 def test_large_values_replace_small_ones_in_a_container(options):
     server = Server(
         options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory="75%", maxmemory_policy="allkeys-random", **DEBUG
@@ -98,6 +99,7 @@ def test_large_values_replace_small_ones_in_a_container(options):
         eventually(lambda: client("SET", "last", "v" * MB) == b"OK", 120, "writes are accepted")
 
 
+@pytest.mark.extended
 def test_a_stalled_replica_does_not_overfill_a_container(options):
     server = Server(
         options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory_policy="allkeys-lru", repl_diskless_sync_delay=0
@@ -136,6 +138,7 @@ def random_writes(chance, count):
         ))  # fmt: skip
 
 
+@pytest.mark.extended
 def test_moving_every_block_changes_nothing(options):
     stress = {"compaction_stress": "yes", "list_compress_depth": 1, **DEBUG}
     primary = Server(
@@ -168,6 +171,7 @@ def test_moving_every_block_changes_nothing(options):
     equal(primary.terminate(), 0)
 
 
+@pytest.mark.extended
 def test_list_compress_depth_saves_memory(options):
     server = Server(options.server, **DEBUG).start()
     jobs = [b'{"class":"Mailer","queue":"default","retry":true,"args":[%d]}' % i for i in range(20_000)]

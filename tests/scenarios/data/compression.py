@@ -46,6 +46,7 @@ def wait_for_saving(server, values, share):
     eventually(lambda: is_done() and not figure(server, "running"), 120, "the values are compressed")
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_on_and_off(options):
     port, count = free_port(), 9000
@@ -84,6 +85,8 @@ def test_values_that_do_not_shrink_are_tried_once(options):
     wait_for_saving(server, 1, 0.5)
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 def test_dictionaries_follow_the_data(options):
     server = new_server(options)
     send(server, [*writes(records(1000), "old", kinds=1), ("CONFIG", "SET", "value-compression", "yes")])
@@ -96,7 +99,7 @@ def test_dictionaries_follow_the_data(options):
     eventually(lambda: figure(server, "dictionaries") == 0, 60, "the dictionaries are gone")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_each_kind_of_data_gets_a_dictionary_while_it_loads(options):
     server, count = new_server(options), 10_000
     for db in range(3):
@@ -171,6 +174,7 @@ def test_commands_with_many_keys_expand_one_value_at_a_time(options):
         assert peak_bytes(server) - before < 32 * MB, command[0]
 
 
+@pytest.mark.extended
 def test_a_stalled_snapshot_keeps_old_values_compressed(options):
     values = [{"id": f"n{number}", "text": "x" * 50_000} for number in range(450)]
     server = full_server(options, list(writes(values)))
@@ -195,7 +199,7 @@ def fits(server, digest):
     equal(server.info()["evicted_keys"], "0")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
 def test_a_dataset_that_fits_only_compressed(options, policy):
     small = {**SMALL, "maxmemory_policy": policy}
@@ -223,6 +227,7 @@ def test_a_dataset_that_fits_only_compressed(options, policy):
     assert int(server.info()["used_memory"]) < 24 * MB and figure(server, "values") > MANY / 2
 
 
+@pytest.mark.extended
 def test_a_restore_waits_for_memory(options):
     source, target = new_server(options), new_server(options, value_compression="yes", maxmemory=1)
     send(source, writes(records(300)))
@@ -236,7 +241,7 @@ def test_a_restore_waits_for_memory(options):
     equal(target.call("DEBUG", "DIGEST"), source.call("DEBUG", "DIGEST"))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_slot_that_fits_only_compressed_migrates(options):
     cluster = Shards(options.server, enable_debug_command="yes", appendonly="no", **SMALL)
     send(cluster.source, writes(records(MANY), "{b}"))

@@ -42,6 +42,7 @@ def test_connections_are_small_and_evict_nothing(options):
     equal(evicted_keys(cache), 0)
 
 
+@pytest.mark.extended
 def test_tls_connections_evict_nothing(options):
     authority, port = Authority(), free_port()
     server = Server(options.server, **authority.server_options(tls_port=port, tls_auth_clients="no")).start()
@@ -62,6 +63,7 @@ def test_connections_to_the_proxy_port_evict_nothing(options):
     equal(evicted_keys(cache), 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("port", ["port", "proxy-port"])
 def test_blocked_clients_evict_nothing(options, port):
     server = Server(options.server).start() if port == "port" else ProxiedShards(options.server).source
@@ -103,6 +105,7 @@ def test_messages_for_a_paused_node_are_bounded_and_evict_nothing(options):
     assert int(parse_info(cache.ok("CLUSTER", "INFO"))["total_cluster_links_buffer_limit_exceeded"]) > 0
 
 
+@pytest.mark.extended
 def test_a_message_above_the_default_limit_arrives_and_evicts_nothing(options):
     cluster = Shards(options.server, maxmemory="64mb")
     cache, subscriber = nearly_full_cache(cluster.source, 8 * MB), cluster.source.client()
@@ -128,6 +131,7 @@ def test_a_scan_does_not_evict_the_keys_in_regular_use(options, policy):
     assert client("EXISTS", "permanent") == (policy == "volatile-adaptive")
 
 
+@pytest.mark.extended
 def test_the_adaptive_policy_follows_a_feed(options):
     """New keys are popular, and then fade."""
     client, chance = Server(options.server, maxmemory_policy="allkeys-adaptive").start().client(), random.Random(1)

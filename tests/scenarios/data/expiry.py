@@ -92,6 +92,7 @@ def test_a_million_in_one_second(options):
     equal(int(server.info("stats")["expired_keys"]), options.keys)
 
 
+@pytest.mark.extended
 def test_replica_follows(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()
@@ -117,6 +118,7 @@ def in_step(primary, replica):
     equal(primary.call("WAIT", 1, 25000), 1)
 
 
+@pytest.mark.extended
 def test_what_expires_in_the_file_of_a_node_that_is_away(options):
     """A replica may not drop what its primary has renewed meanwhile; a primary must tell its replicas what it dropped."""
     primary, replica = pair(options)

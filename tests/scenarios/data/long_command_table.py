@@ -108,6 +108,7 @@ class Observed:
         }
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 @pytest.mark.parametrize("form", [None, "COMPRESSION", "TIERING"])
 def test_an_offloaded_command_has_the_same_effects(options, monkeypatch, form):

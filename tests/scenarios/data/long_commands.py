@@ -43,6 +43,7 @@ def count(server, field):
     return int(server.info("stats")[field])
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_a_read_shows_one_moment_and_delays_no_writer(options):
     server, reader, writer = start(options)
@@ -53,6 +54,7 @@ def test_a_read_shows_one_moment_and_delays_no_writer(options):
     assert (reader.read(), reader.pushes) == (4, [[b"invalidate", [b"list"]]])
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_keys_shows_one_moment(options):
     server, reader, writer = start(options)
@@ -63,6 +65,7 @@ def test_keys_shows_one_moment(options):
     assert reader.read() == 0
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_sort_reads_other_keys_at_the_same_moment(options):
     server, reader, writer = start(options)
@@ -71,6 +74,7 @@ def test_sort_reads_other_keys_at_the_same_moment(options):
     assert reader.read_many(2) == [[None, b"1", b"2"], b"9"]
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_a_write_delays_only_the_writers_of_its_keys(options):
     server, first, second = start(options)
@@ -92,6 +96,7 @@ def test_a_blocked_client_waits_for_a_long_write(options):
     assert (first.read(), mover.read(), count(server, "long_command_restarts")) == (1, b"a", 0)
 
 
+@pytest.mark.threads
 def test_overlapping_long_writes_let_a_writer_of_both_pass(options):
     server, first, second = start(options)
     writer = server.client()
@@ -124,6 +129,7 @@ def test_restore_counts_a_string_without_its_compression(options):
     assert (client("GETRANGE", "copy", 4 * MB, -1), count(server, "long_commands")) == (b"x", 2)
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 @pytest.mark.parametrize("change, size", [("EVAL redis.call('sadd','set',3) 0", 3), ("FLUSHALL", 0), ("SWAPDB 0 1", 0)])
 def test_a_write_starts_again_after_an_unannounced_change(options, change, size):
@@ -153,6 +159,7 @@ def test_the_requests_of_a_client_that_closes_its_side_are_executed(options):
     assert [entry[3][0] for entry in server.call("SLOWLOG", "GET", 3)] == [b"SMEMBERS", b"SUNIONSTORE", b"SADD"]
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 @pytest.mark.parametrize("ending", ["kill", "reset", "limit", "shutdown"])
 def test_an_endless_read_ends_with_its_client(options, ending):
@@ -187,6 +194,7 @@ def test_waiting_reads_end_when_their_clients_leave(options):
     assert count(server, "long_commands") < 10
 
 
+@pytest.mark.extended
 def test_a_hundred_reads_of_a_full_cache_evict_nothing(options):
     server, client, _ = start(options, long_command_threshold=None, maxmemory_policy="allkeys-lru")
     client.pipeline(("SADD", f"set{i % 9}", *range(i * 1000, i * 1000 + 1000)) for i in range(90))
@@ -211,6 +219,7 @@ def test_a_reply_that_exceeds_the_container_is_refused(options):
     assert (client("HLEN", "hash"), group.kills()) == (11_000, 0)
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_a_large_key_migrates_with_workers(options):
     cluster = Shards(options.server, enable_debug_command="yes", rdbcompression="no")
@@ -225,6 +234,7 @@ def test_a_large_key_migrates_with_workers(options):
     eventually(lambda: cluster.target.call("DEBUG", "DIGEST") == replica.call("DEBUG", "DIGEST") == digest)
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_requests_of_the_proxy_port_are_offloaded(options):
     cluster = ProxiedShards(options.server, long_command_threshold=0)

@@ -66,7 +66,7 @@ class Pinger(threading.Thread):
         return f"p50 {self.waits[len(self.waits) // 2] * 1e3:.2f} ms, max {self.waits[-1] * 1e3:.2f} ms"
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_million_sets_under_a_limit(options):
     limit = (4 << 20) + options.keys * 20
     primary = Server(options.server, maxmemory=limit, maxmemory_policy="allkeys-lru").start()
@@ -111,6 +111,7 @@ def contents(server):
                 return found
 
 
+@pytest.mark.extended
 def test_a_lowered_limit_does_not_hold_others_up(options):
     server = Server(options.server, maxmemory_policy="allkeys-random").start()
     with server.client(timeout_s=120) as client:
@@ -125,6 +126,7 @@ def test_a_lowered_limit_does_not_hold_others_up(options):
     print(f"  {used - target} bytes evicted in {time.monotonic() - start:.2f} s, PING meanwhile: {pinger.stop()}")
 
 
+@pytest.mark.extended
 def test_evictions_do_not_lead_to_more(options):
     """What is to be freed is freed, however much there is to tell of it."""
     surplus = 500_000
@@ -170,6 +172,7 @@ def test_a_flush_does_not_hold_others_up(options):
         print(f"  FLUSHALL {mode} took {took * 1e3:.1f} ms, PING meanwhile: {pinger.stop()}")
 
 
+@pytest.mark.extended
 def test_large_values_die_elsewhere(options):
     server = Server(options.server).start()
     big = b"x" * (8 << 20)
@@ -238,7 +241,7 @@ def test_the_largest_clients_go_first(options):
         eventually(lambda: number(server, "stats", "evicted_clients") == 2, 60)
 
 
-@pytest.mark.long_only
+@pytest.mark.release
 def test_hit_rates_of_a_cache(options):
     """Keys are read with Zipf's frequencies and written when missing; the cache holds about a fifth of them."""
     servers = [options.server] + ([options.reference] if shutil.which(options.reference) else [])

@@ -61,7 +61,7 @@ class Peak:
             return next(int(line.split()[1]) // 1024 for line in file if line.startswith("VmHWM"))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_at_sixty_per_cent(options):
     group = MemoryGroup(options.limit_mb * MB)
     server = Server(
@@ -123,6 +123,7 @@ def test_at_sixty_per_cent(options):
     equal(server.terminate(60), 0)
 
 
+@pytest.mark.extended
 def test_maxmemory_as_a_part(options):
     group = MemoryGroup(200 * MB)
     server = Server(options.server, prefix=group.prefix(), maxmemory="50%", maxmemory_policy="allkeys-lru").start(60)

@@ -2,6 +2,8 @@
 
 import os
 
+import pytest
+
 from support.process import Server, run, temporary_directory
 from support.resp import Error
 from support.scenario import ROOT, equal
@@ -50,5 +52,6 @@ def test_pages_of_16_kib(options):
     exercise(options, 16 << 10)
 
 
+@pytest.mark.extended
 def test_pages_of_64_kib(options):
     exercise(options, 64 << 10)

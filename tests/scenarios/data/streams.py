@@ -103,7 +103,7 @@ def milliseconds_of(server, *command):
     return int(dict(pair.split("=") for pair in stats.split(","))["usec"]) / 1000
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_large_stream_stays_calm(options):
     server = Server(options.server).start()
     with server.client(timeout_s=120) as client:
@@ -129,6 +129,7 @@ def test_a_large_stream_stays_calm(options):
             assert figures[name] < 5, f"{name} of {options.entries} entries took {figures[name]} ms"
 
 
+@pytest.mark.extended
 def test_a_large_stream_is_saved_as_it_was(options):
     """What is written meanwhile is not in the file."""
     server = Server(options.server, save="").start()
@@ -147,6 +148,7 @@ def test_a_large_stream_is_saved_as_it_was(options):
         assert read_all(server, view=Held.exact) == expected, "the file holds something else than the server did when the save began"
 
 
+@pytest.mark.extended
 def test_many_pending_entries_get_no_index(options):
     server = Server(options.server).start()
     with server.client() as client:

@@ -24,6 +24,7 @@ def without_stress(monkeypatch):
     monkeypatch.delenv("TESSERA_TEST_TIERING", raising=False)
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 @pytest.mark.parametrize("compression", ["no", "yes"])
 def test_every_type_comes_back_unchanged(options, compression):
@@ -61,12 +62,15 @@ def test_commands_that_need_no_value_read_nothing(options):
     equal((figure(server, "reads"), figure(server, "blocking_reads")), (2, 0))
 
 
+@pytest.mark.threads
 def test_fields_of_cold_hashes_expire(options):
     server = cold_server(options, [("HSETEX", number, "PX", 500, "FIELDS", 1, "field", value_of(number)) for number in range(2000)])
     eventually(lambda: server.call("DBSIZE") == 0, 60, "all fields have expired")
     equal(figure(server, "blocking_reads"), 0)
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 def test_hot_values_stay_in_memory_and_reads_write_nothing(options):
     port = free_port()
     server = tiered_server(options, metrics_port=port)
@@ -83,6 +87,7 @@ def test_hot_values_stay_in_memory_and_reads_write_nothing(options):
     contains(str(http.get(port, "/metrics")), "tiering_disk_ok 1")
 
 
+@pytest.mark.extended
 def test_disk_space_is_reused_and_returned(options):
     server, chance = tiered_server(options, tiering_max_size=34 * MB), random.Random(1)
     fill(server, range(24_000))
@@ -94,6 +99,8 @@ def test_disk_space_is_reused_and_returned(options):
     eventually(lambda: os.path.getsize(file_of(server)) < MB and figure(server, "value_bytes") == 0, 60, "the file shrinks")
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 def test_the_policy_applies_when_the_disk_is_full_too(options):
     server = tiered_server(options, tiering_max_size=18 * MB)
     stored, error = fill_until_refused(server)
@@ -105,6 +112,7 @@ def test_the_policy_applies_when_the_disk_is_full_too(options):
     assert 0.85 < server.call("DBSIZE") / len(stored) < 1.1
 
 
+@pytest.mark.extended
 def test_the_policy_applies_when_the_keys_fill_the_memory(options):
     server = tiered_server(options)
     stored, error = fill_until_refused(server, prefix="k" * 400)
@@ -132,6 +140,7 @@ def test_many_large_reads_share_little_memory(options):
     assert peak_bytes(server) - before < 30 * MB and evicted_keys(server) == 0
 
 
+@pytest.mark.extended
 def test_the_old_values_of_a_snapshot_cause_no_eviction(options):
     server = tiered_server(options, tiering_max_size=34 * MB, maxmemory_policy="allkeys-lru", rdb_key_save_delay=100)
     fill(server, range(22_000))
@@ -140,6 +149,7 @@ def test_the_old_values_of_a_snapshot_cause_no_eviction(options):
     equal(evicted_keys(server), 0)
 
 
+@pytest.mark.extended
 def test_the_server_deletes_only_its_own_files(options):
     directory = temporary_directory()
     foreign = os.path.join(directory, "tessera-values-of-a-user.tier")
@@ -154,7 +164,7 @@ def test_the_server_deletes_only_its_own_files(options):
         tiered_server(options, tiering_dir=foreign)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.long_form(5, megabytes=100)
 def test_ten_times_the_memory(options):
     memory = {"maxmemory": options.megabytes * MB, "repl_backlog_size": 65536}
@@ -183,7 +193,7 @@ def test_ten_times_the_memory(options):
         check(one)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_slot_that_is_larger_than_the_memory_migrates(options):
     cluster = Shards(options.server, appendonly="no", tiering_dir="values", maxmemory=12 * MB, repl_backlog_size=65536)
     fill(cluster.source, range(60_000), prefix="{b}")
@@ -195,7 +205,9 @@ def test_a_slot_that_is_larger_than_the_memory_migrates(options):
 
 @pytest.mark.extended
 def test_a_declared_shape_counts_the_disk(options):
-    cluster = ShapedCluster(options.server, 2, 0, appendonly="no", tiering_dir="values", tiering_max_size=50 * MB, maxmemory=16 * MB)
+    cluster = ShapedCluster(
+        options.server, 2, 0, appendonly="no", tiering_dir="values", tiering_max_size=50 * MB, maxmemory=16 * MB, cluster_node_timeout=2000
+    )
     for _ in range(2):
         cluster.add()
     cluster.wait_for("done")

@@ -51,6 +51,7 @@ def test_hot_values_keep_a_share_of_a_cache_that_is_full_of_keys(options):
     assert figure(server, "stored_bytes") - stored < 2 * MB
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("appendonly", ["no", "yes"])
 def test_the_default_capacity_survives_a_restart(options, appendonly):
     volume = Volume(megabytes=220)
@@ -66,6 +67,7 @@ def test_the_default_capacity_survives_a_restart(options, appendonly):
     contains(server.info()["config_warnings"], "tiering-dir is on a file system in memory")
 
 
+@pytest.mark.extended
 def test_a_cache_keeps_its_size_when_another_file_fills_the_volume(options):
     volume = Volume(megabytes=150)
     server = tiered_server(options, tiering_dir=volume.path, tiering_max_size="1gb", maxmemory_policy="allkeys-lru")
@@ -78,6 +80,7 @@ def test_a_cache_keeps_its_size_when_another_file_fills_the_volume(options):
     assert evicted_keys(server) > 0
 
 
+@pytest.mark.extended
 def test_a_replica_with_a_failing_disk_does_not_load_into_its_memory(options):
     disks = SlowDisks()
     primary, replica = new_server(options, repl_diskless_sync_delay=0), tiered_server(options, prefix=disks.prefix)
@@ -92,6 +95,7 @@ def test_a_replica_with_a_failing_disk_does_not_load_into_its_memory(options):
     equal(replica.call("DBSIZE"), len(LARGE_KEYS))
 
 
+@pytest.mark.extended
 def test_a_start_waits_for_a_failing_disk(options):
     disks = SlowDisks()
     server = tiered_server(options, prefix=disks.prefix, key_load_delay=1_000_000)
@@ -111,6 +115,7 @@ def test_a_start_waits_for_a_failing_disk(options):
     check_values(server, range(10), prefix="small")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("blocks", [False, True])
 def test_a_replica_applies_its_backlog_within_the_limit(options, blocks):
     disks = SlowDisks()
@@ -132,6 +137,7 @@ def test_a_replica_applies_its_backlog_within_the_limit(options, blocks):
     equal(set(replica.client().pipeline(("HGET", number, "count") for number in LARGE_KEYS)), {b"1"})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("disk", [{"tiering_dir": ""}, {"tiering_max_size": 20 * MB}])
 def test_a_replica_that_is_too_small_is_reported(options, disk):
     primary = tiered_server(options, repl_diskless_sync_delay=0)
@@ -144,6 +150,7 @@ def test_a_replica_that_is_too_small_is_reported(options, disk):
     assert "As a primary" not in large.log() and "Small replica" not in str(report(options.server, "status", large.address))
 
 
+@pytest.mark.extended
 def test_the_estimate_knows_when_the_keys_fill_the_memory(options):
     server, prefix = tiered_server(options), "k" * 400
     fill(server, range(9000), prefix)
@@ -154,6 +161,7 @@ def test_the_estimate_knows_when_the_keys_fill_the_memory(options):
     contains(str(report(options.server, "status", server.address)), "Full memory")
 
 
+@pytest.mark.extended
 def test_a_restore_leaves_a_cache_its_memory_for_hot_values(options):
     source, target = new_server(options), tiered_server(options, maxmemory_policy="allkeys-lru")
     for_keys = 8 * MB - int(target.info()["used_memory_startup"])

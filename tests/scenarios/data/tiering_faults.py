@@ -36,7 +36,7 @@ TEXT = b"precious"
 @pytest.mark.sanitized
 def test_a_damaged_value_is_never_used(options):
     writes = [("HSET", "bad", "field", TEXT), ("RPUSH", "names", "bad"), ("FT.CREATE", "old", "SCHEMA", "field", "TEXT"), ("SAVE",)]
-    server = cold_server(options, writes, repl_diskless_sync_delay=0)
+    server = cold_server(options, writes, repl_diskless_sync_delay=0, search_timeout=0)
     client, repair = server.client(), damage(server, TEXT)
     for command in [
         "HGETALL bad",
@@ -92,8 +92,9 @@ def test_a_damaged_value_neither_migrates_nor_splits_a_transaction(options):
     cluster.move()
 
 
+@pytest.mark.extended
 def test_a_damaged_primary_hands_over_and_is_repaired(options):
-    with Group(options.server, repl_diskless_sync_delay=0, **ALL_COLD) as group:
+    with Group(options.server, cluster_node_timeout=2000, repl_diskless_sync_delay=0, **ALL_COLD) as group:
         group.wait_until_settled()
         damaged = group.primary()
         send(damaged, [("SET", "key", TEXT), ("WAIT", 2, 0)])
@@ -105,6 +106,7 @@ def test_a_damaged_primary_hands_over_and_is_repaired(options):
         eventually(lambda: damaged.client()("GET", "key") == TEXT + b"!", 60, "it has the value again")
 
 
+@pytest.mark.extended
 def test_a_hanging_read_delays_only_its_client(options):
     disks, port = SlowDisks(), free_port()
     server = cold_server(options, [("SET", "cold", TEXT)], prefix=disks.prefix, metrics_port=port)
@@ -137,6 +139,7 @@ def test_a_waiting_write_outlives_its_client_and_its_primary(options):
     eventually(lambda: replica.call("GET", "cold") == TEXT + b"!", 30, "the replica has the write")
 
 
+@pytest.mark.extended
 def test_a_hanging_write_evicts_nothing(options):
     disks = SlowDisks()
     server = tiered_server(options, prefix=disks.prefix, maxmemory_policy="allkeys-lru")
@@ -153,6 +156,7 @@ def test_a_hanging_write_evicts_nothing(options):
     check_values(server, stored)
 
 
+@pytest.mark.extended
 def test_a_full_disk_loses_nothing(options):
     volume = Volume(megabytes=11)
     server = tiered_server(options, tiering_dir=volume.path, tiering_max_size="1gb")
@@ -212,6 +216,7 @@ def test_json_mset_survives_the_loss_of_a_document_that_it_has_pushed_to_the_dis
     assert server.call("TTL", "last") > 0 and figure(server, "errors") > 0
 
 
+@pytest.mark.seeded
 @pytest.mark.extended
 @pytest.mark.long_form(5, rounds=1000)
 def test_no_command_ends_the_process_when_its_values_are_lost(options):

@@ -34,6 +34,7 @@ def check_reads(server):
     assert figure(server, "blocking_reads") + int(server.info()["held_request_retries"]) < WAITS_MAX
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_a_pipeline_after_a_wait(options):
     server = server_with_cold(options, [("SET", "first", value_of(0)), ("SELECT", 1), *HASHES])
@@ -88,6 +89,7 @@ def test_a_query(options, query):
     assert figure(cold, "blocking_reads") - waits < WAITS_MAX
 
 
+@pytest.mark.threads
 @pytest.mark.sanitized
 def test_woken_clients(options):
     server = tiered_server(options)
@@ -104,6 +106,7 @@ def test_woken_clients(options):
     equal(figure(server, "blocking_reads"), 0)
 
 
+@pytest.mark.extended
 def test_a_large_mget_holds_one_copy(options):
     server, numbers = tiered_server(options), range(400)
     send(server, (("SET", number, value_of(number) * 100) for number in numbers))

@@ -70,6 +70,7 @@ def with_variables(text):
     return text
 
 
+@pytest.mark.release
 def test_every_rule_passes_its_unit_test(options):
     need("promtool")
     run(["promtool", "check", "rules", ALERTS])

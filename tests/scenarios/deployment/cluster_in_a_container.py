@@ -16,7 +16,7 @@ from support.scenario import contains, equal
 from support.supervisor import DATA
 from support.wait import eventually
 
-pytestmark = [pytest.mark.containers, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.containers, pytest.mark.timeout(1800)]
 SETTINGS = {
     "image": None,  # an image that is there already
 }

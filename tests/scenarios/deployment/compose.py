@@ -21,7 +21,7 @@ from support.resp import Client, ProtocolViolation, ReplyError, parse_info
 from support.scenario import ROOT, Skip, contains, equal
 from support.wait import eventually
 
-pytestmark = [pytest.mark.containers, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.containers, pytest.mark.timeout(1800)]
 SETTINGS = {
     "image": None,  # an image that is there already
 }

@@ -3,6 +3,8 @@
 import os
 import signal
 
+import pytest
+
 from support.all_types import commands_of_every_type, differences, fill_all
 from support.cluster import parse_nodes
 from support.dataset import Held, read_all, read_database
@@ -72,6 +74,7 @@ def test_one_server(options):
             equal(client.ok("GET", "greeting"), b"hello")
 
 
+@pytest.mark.extended
 def test_a_cluster_survives_a_killed_primary(options):
     kill, read, show, restart = recipe("getting-started", "Kill a primary")
     with workplace(options) as (root, path):

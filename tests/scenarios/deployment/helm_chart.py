@@ -519,6 +519,7 @@ def test_the_hook_accepts_tiering_although_it_lacks_the_volume(options):
     contains(Pod(options.server).mount(values).output("check.sh"), "are valid")
 
 
+@pytest.mark.release
 def test_the_hook_refuses_invalid_users_and_options_without_printing_them(options):
     def check(values):
         return Pod(options.server).mount(values).output("check.sh")

@@ -36,7 +36,7 @@ def launch(command, options):
     return kubernetes.run_inside(command, options.server, options.image)
 
 
-pytestmark = [pytest.mark.long_only, pytest.mark.long_form(60), pytest.mark.in_child(launch=launch)]
+pytestmark = [pytest.mark.heavy("kubernetes"), pytest.mark.long_form(60), pytest.mark.in_child(launch=launch)]
 
 
 def with_backups(release):

@@ -43,6 +43,7 @@ class Machine:
         return self("apt-get install -y -q --reinstall --no-install-recommends /packages/tessera_*.deb", timeout_s=300)
 
 
+@pytest.mark.release
 def test_the_life_of_a_package(options):
     engine.require()
     machine = Machine(engine, options.server)
@@ -94,6 +95,7 @@ def test_the_life_of_a_package(options):
     equal(left, "/var/lib/tessera-backup\n", "purging leaves only what is not the package's")
 
 
+@pytest.mark.release
 def test_the_package_follows_debians_policy(options):
     directory = temporary_directory()
     package = debian_package(options.server, directory)

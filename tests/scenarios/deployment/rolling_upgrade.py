@@ -13,7 +13,7 @@ from support.wait import eventually
 from support.writer import Writer
 
 SETTINGS = {"old": None}
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.release
 
 
 def new_documents(client, acknowledged):

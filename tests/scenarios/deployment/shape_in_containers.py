@@ -17,7 +17,7 @@ from support.shaped_cluster import parse_plan
 from support.wait import eventually
 from support.writer import ClusterWriter
 
-pytestmark = [pytest.mark.containers, pytest.mark.long_only, pytest.mark.long_form(5, keys=20000)]
+pytestmark = [pytest.mark.containers, pytest.mark.release, pytest.mark.long_form(5, keys=20000)]
 SETTINGS = {
     "image": None,  # an image that is there already
     "keys": 20000,

@@ -1,4 +1,4 @@
-"""Builds the server with Clang, and in a fresh root of Debian 13. Each of these servers then runs the tutorial."""
+"""Builds the server with Debian's default Clang, and with both compilers in a fresh root of Debian 13. Each of these servers then runs the tutorial."""
 
 import os
 import shlex
@@ -7,24 +7,31 @@ import subprocess
 
 import pytest
 
+from support.builds import LOW_PRIORITY, NO_OPTIMISATION
 from support.process import temporary_directory
 from support.scenario import ROOT, Skip
 
-pytestmark = [pytest.mark.long_only, pytest.mark.long_form(20)]
+pytestmark = [pytest.mark.heavy("builds"), pytest.mark.long_form(20, whole=True)]
 SETTINGS = {
     "root": None,  # a root of Debian 13 to keep between runs (default: a temporary one)
     "mirror": "http://deb.debian.org/debian",  # for debootstrap
     "define": [],  # a variable for CMake
+    "whole": False,  # with every optimisation, and the resharding of the tutorial
 }
 
 
 def build_and_test(options, directory, *definitions):
     """A shell command, to be run at the top of the sources."""
-    flags = shlex.join(f"-D{definition}" for definition in [*definitions, *options.define])
-    return (
-        f"cmake --preset release -B {directory} {flags} && cmake --build {directory} --target tessera-server && "
-        f"/usr/bin/python3 -m pytest tests/scenarios/deployment/walkthrough.py --set=keys=300 --server={directory}/server/tessera-server"
-    )
+    flags = [f"-D{definition}" for definition in ["TESSERA_WERROR=OFF", *definitions, *options.define]]
+    if not options.whole:
+        flags += [NO_OPTIMISATION, "-DTESSERA_LTO=OFF"]
+    steps = [
+        ["cmake", "--fresh", "--preset", "release", "-B", directory, *flags],
+        [*LOW_PRIORITY, "conf/with-jemalloc", "cmake", "--build", directory, "--target", "tessera-server"],
+        ["/usr/bin/python3", "-m", "pytest", "tests/scenarios/deployment/walkthrough.py", "--set=keys=300",
+         f"--set=reshard={options.whole}", f"--server={directory}/server/tessera-server"],
+    ]  # fmt: skip
+    return " && ".join(map(shlex.join, steps))
 
 
 def test_clang(options):
@@ -43,7 +50,8 @@ def test_debian_13(options):
         os.chmod(file.name, 0o755)
     shutil.rmtree(f"{root}/src", ignore_errors=True)  # a root that is used again may hold files that have since moved
     shutil.copytree(ROOT, f"{root}/src", ignore=shutil.ignore_patterns("build", ".git"))
-    command = "cd /src && conf/install-packages build test && " + build_and_test(options, "build/release")
+    builds = [build_and_test(options, "build/release"), build_and_test(options, "build/clang", "CMAKE_CXX_COMPILER=clang++-19")]
+    command = " && ".join(["cd /src", "conf/install-packages build quick test clang", *builds])
     # The mounts end with their namespace, before the root is removed.
     enter = 'mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin sh -c "$1"'
     subprocess.run(["unshare", "--mount", "sh", "-c", enter, root, command], check=True)

@@ -1,16 +1,19 @@
 """`cluster-voters all`: replicas vote too. A Redis node that joins ends it."""
 
+import pytest
+
 from support.cluster import Cluster, info_of, node_id, nodes_seen_by
 from support.resp import ReplyError
 from support.scenario import equal
 from support.slots import SLOTS
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 NOT_YET = (OSError, ReplyError)
 
 
 def create(binary, shards, nodes, **options):
-    cluster = Cluster(binary, nodes=nodes, appendonly="no", repl_diskless_sync_delay=0, **options)
+    cluster = Cluster(binary, nodes=nodes, node_timeout_ms=2000, appendonly="no", repl_diskless_sync_delay=0, **options)
     primaries = cluster.servers[:shards]
     for number, primary in enumerate(primaries):
         primary.call("CLUSTER", "ADDSLOTSRANGE", number * SLOTS // shards, (number + 1) * SLOTS // shards - 1)

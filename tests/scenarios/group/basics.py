@@ -5,7 +5,10 @@ import pathlib
 import threading
 import time
 
+import pytest
+
 from support import http
+from support.cluster import fast_failure_detection
 from support.group import Group
 from support.ports import free_port
 from support.process import Server, StartFailed
@@ -59,8 +62,9 @@ def test_the_replica_with_most_data_wins(options):
         behind.call("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
         behind.call("CLIENT", "KILL", "TYPE", "master")
         write_everywhere(group, "late", replicas=1)
-        old.kill()
-        equal(group.primary(), ahead)
+        with fast_failure_detection(group.nodes):
+            old.kill()
+            equal(group.primary(), ahead)
         behind.call("CONFIG", "SET", "masteruser", "", "masterauth", "")
         old.start()
         equal(group.wait_until_settled(), ahead)
@@ -111,13 +115,15 @@ def test_a_witness_votes_and_holds_nothing(options):
         witness.call("FAILOVER")
         equal(group.primary(among=[second]), second)
         group.wait_until_settled()
-        second.kill()
-        equal(group.primary(), first)
+        with fast_failure_detection(group.nodes):
+            second.kill()
+            equal(group.primary(), first)
         equal(first.call("GET", "k"), b"1")
 
 
+@pytest.mark.extended
 def test_a_minority_does_not_serve_until_forced(options):
-    with Group(options.server) as group:
+    with Group(options.server, cluster_node_timeout=2000) as group:
         primary = group.primary()
         write_everywhere(group, "k", replicas=2)
         contains(refusal(group, primary, "FAILOVER", "TAKEOVER"), "A majority of the voters is reachable")
@@ -137,9 +143,10 @@ def test_a_minority_does_not_serve_until_forced(options):
         equal(group.info(primary)["failover_group_voters"], "3")
 
 
+@pytest.mark.extended
 def test_a_replica_is_forced_when_the_primary_never_returns(options):
     """After a restart of all, the replicas cannot know how much more the primary has."""
-    with Group(options.server, appendonly="yes") as group:
+    with Group(options.server, appendonly="yes", cluster_node_timeout=2000) as group:
         primary, (replica, other) = group.primary(), group.replicas()
         write_everywhere(group, "k", replicas=2)
         contains(refusal(group, replica, "FAILOVER", "FORCE"), "The primary has not failed")
@@ -156,9 +163,10 @@ def test_a_replica_is_forced_when_the_primary_never_returns(options):
         equal(replica.call("INCR", "k"), 2)
 
 
+@pytest.mark.extended
 def test_a_cache_survives_restarts_of_its_primary(options):
     """No node has data files. The primary comes back at once, first with its nodes.conf and then without."""
-    with Group(options.server) as group:
+    with Group(options.server, cluster_node_timeout=2000) as group:
         write_everywhere(group, "k", replicas=2)
         for keeps_identity in (True, False):
             old = group.primary()
@@ -171,8 +179,9 @@ def test_a_cache_survives_restarts_of_its_primary(options):
             equal([node.call("GET", "k") for node in group.nodes], [b"1"] * 3)
 
 
+@pytest.mark.extended
 def test_an_empty_primary_waits_for_its_only_replica(options):
-    with Group(options.server, witnesses=1) as group:
+    with Group(options.server, witnesses=1, cluster_node_timeout=2000) as group:
         primary, replica, _ = group.nodes
         write_everywhere(group, "k", replicas=1)
         eventually(lambda: " slave " in pathlib.Path(primary.path("nodes.conf")).read_text(), what="the replica's role is saved")

@@ -135,8 +135,9 @@ def launch(command, options):
     return namespaces.run_inside(command, options)
 
 
-@pytest.mark.extended
-@pytest.mark.long_form(10, rounds=60, seed=7)
+@pytest.mark.release
+@pytest.mark.seeded
+@pytest.mark.long_form(10, rounds=60)
 @pytest.mark.in_child(launch=launch)
 def test_keep_working(options):
     with namespaces.Network(3) as network:

@@ -1,5 +1,7 @@
 """The members of a failover group: running servers become one, members come and go, and a password keeps others out."""
 
+import pytest
+
 from support.group import Group
 from support.ports import free_port
 from support.process import Server
@@ -54,6 +56,7 @@ def test_a_running_primary_becomes_a_group(options):
     equal(int(group.primary().call("GET", "n")), writes)
 
 
+@pytest.mark.extended
 def test_keys_of_a_newcomer_are_not_overwritten(options):
     group = Group(options.server, size=2)
     group.nodes = [Server(options.server, port=node.port, **group.options).start() for node in group.nodes]
@@ -76,8 +79,9 @@ def test_keys_of_a_newcomer_are_not_overwritten(options):
         assert isinstance(client("SET", "k", 1), Error)
 
 
+@pytest.mark.extended
 def test_members_come_and_go(options):
-    with Group(options.server, size=1) as group:
+    with Group(options.server, size=1, cluster_node_timeout=2000) as group:
         first = group.primary()
         first.call("SET", "k", "v")
         for count in (2, 3, 4):
@@ -97,8 +101,9 @@ def test_members_come_and_go(options):
         equal(group.primary().call("GET", "k"), b"v")
 
 
+@pytest.mark.extended
 def test_two_of_three_lose_their_volumes(options):
-    with Group(options.server) as group:
+    with Group(options.server, cluster_node_timeout=2000) as group:
         survivor = group.replicas()[1]
         group.primary().call("SET", "k", "v")
         eventually(lambda: survivor.call("GET", "k"))

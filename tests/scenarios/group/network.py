@@ -25,7 +25,7 @@ def group_on(network, binary):
     # The test has mounts of its own, so the machine's file stays as it is.
     with open(os.path.join(temporary_directory(), "hosts"), "w") as hosts:
         run(["mount", "--bind", hosts.name, "/etc/hosts"])
-    group = Group(binary, appendonly="yes", bind="*", protected_mode="no")
+    group = Group(binary, cluster_node_timeout=2000, appendonly="yes", bind="*", protected_mode="no")
     for node, place in zip(group.nodes, network.hosts):
         node.port, node.prefix = 6379, list(place.prefix)
         node.options["failover-group-members"] = ["member0", "member1", "member2"]

@@ -97,6 +97,7 @@ def test_every_node_leads_to_the_primary(options):
                 assert broken.at_end(), header
 
 
+@pytest.mark.extended
 def test_a_change_of_primary_closes_connections(options):
     group = GroupWithPorts(options.server, cluster_node_timeout=3000)
     for count, change in enumerate((lambda old: old.sentinel().ok("SENTINEL", "FAILOVER", NAME), lambda old: old.stop())):
@@ -117,6 +118,7 @@ def test_a_change_of_primary_closes_connections(options):
         equal([node.via_primary_port()("INCR", "count") for node in group.nodes], [3 * count + 1, 3 * count + 2, 3 * count + 3])
 
 
+@pytest.mark.extended
 def test_new_clients_wait_for_a_primary(options):
     group = GroupWithPorts(options.server, cluster_node_timeout=2000)
     old, others = group.primary(), group.replicas()

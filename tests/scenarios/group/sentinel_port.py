@@ -52,6 +52,7 @@ def test_failover_from_any_member_closes_the_clients_of_the_old_primary(options)
     equal(group.primary().call("GET", "failovers"), b"3")
 
 
+@pytest.mark.extended
 def test_a_dead_primary_and_a_lost_majority(options):
     group = GroupWithPorts(options.server, cluster_node_timeout=2000)
     old, others = group.primary(), group.replicas()

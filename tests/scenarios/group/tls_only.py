@@ -1,5 +1,7 @@
 """A failover group with no plain port: the bus, replication, clients, Sentinel and the primary port all use TLS."""
 
+import pytest
+
 from support.certificates import Authority
 from support.group import Group
 from support.ports import free_port
@@ -24,8 +26,9 @@ class TlsGroup(Group):
         return super().client(node, tls=self.context, **options)
 
 
+@pytest.mark.extended
 def test_forms_and_fails_over(options):
-    with TlsGroup(options.server) as group:
+    with TlsGroup(options.server, cluster_node_timeout=2000) as group:
         old = group.primary()
         with group.client(old) as client:
             client.ok("SET", "k", "v")

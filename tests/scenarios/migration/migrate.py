@@ -22,6 +22,7 @@ def migrate(client, target, *keys, options=(), db=0, timeout_ms=25000):
     return client("MIGRATE", "127.0.0.1", target.port, "", db, timeout_ms, *options, "KEYS", *keys)
 
 
+@pytest.mark.extended
 def test_between_all_kinds_of_servers(options):
     tessera, other = Server(options.server).start(), Server(options.server).start()
     redis = Server(options.reference).start()
@@ -224,6 +225,7 @@ def test_taken_and_renewed_before_the_target_answers(options):
     equal(client("LRANGE", "jobs", 0, -1), [b"new"])
 
 
+@pytest.mark.extended
 def test_marks_of_slots_outlive_the_process(options):
     """Keys have left the source, and only the mark tells clients where they are: it must not be behind its acknowledgement."""
     cluster = Cluster(options.server, nodes=2, node_timeout_ms=15_000)
@@ -256,6 +258,7 @@ def test_marks_of_slots_outlive_the_process(options):
     equal(moved, 3)
 
 
+@pytest.mark.extended
 def test_every_answer_is_right_while_slots_move(options):
     """Each key has one client, which therefore knows every answer."""
     moving = MovingSlots(options, delay_s=0.02)

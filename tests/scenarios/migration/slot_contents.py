@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from support.cluster import node_id
 from support.large_values import digests, write_large_values
 from support.scenario import contains, equal
@@ -9,6 +11,7 @@ from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_mig
 from support.wait import eventually
 
 
+@pytest.mark.extended
 def test_a_heartbeat_does_not_enter_a_large_value(options):
     shards = Shards(options.server, enable_debug_command="yes")
     with shards.source.client() as client:
@@ -17,7 +20,9 @@ def test_a_heartbeat_does_not_enter_a_large_value(options):
     # The target stops reading while heartbeats are due, so the source waits in the middle of a command each time.
     shards.target.call("CLIENT", "PAUSE", 1200, "WRITE")
     shards.begin_move()
+    deadline = time.monotonic() + 300
     while (migration := last_migration(shards.source))["state"] != b"success":
+        assert time.monotonic() < deadline, f"the migration does not end: {migration}"
         if migration["state"] == b"failed":
             # A pause that falls into the change of owner makes the target miss its deadline.
             equal(migration["message"], b"The target did not take the slots")
@@ -41,6 +46,7 @@ def test_the_target_refuses_data_with_a_wrong_checksum(options):
     eventually(lambda: keys_in_slot(shards.target) == 0)
 
 
+@pytest.mark.extended
 def test_data_that_waits_for_the_target_causes_no_eviction(options):
     shards = Shards(options.server, maxmemory_policy="allkeys-random")
     source, value = shards.source, "v" * 10_000

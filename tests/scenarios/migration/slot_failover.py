@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from support.cluster import node_id, nodes_seen_by
+from support.cluster import fast_failure_detection, node_id, nodes_seen_by
 from support.resp import ReplyError
 from support.scenario import contains, equal, program_from
 from support.shards import SLOT, Shards, cut_replication, keys_in_slot, marks, owner_seen_by
@@ -13,7 +13,7 @@ from support.wait import TimedOut, eventually
 
 
 def check_promoted_replica_drops_moved_keys(options, keys, restart):
-    shards = Shards(options.server, node_timeout_ms=2000)
+    shards = Shards(options.server)
     replica = shards.add_replica(shards.source)
     shards.source.call("EVAL", f"for i = 1, {keys} do redis.call('SET', '{{b}}' .. i, i) end", 1, "b")
     shards.source.call("SET", "f", "stays")
@@ -28,7 +28,8 @@ def check_promoted_replica_drops_moved_keys(options, keys, restart):
         equal(keys_in_slot(replica), keys)
         replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
     else:
-        shards.fail_over(shards.source, replica)
+        with fast_failure_detection(shards.servers):
+            shards.fail_over(shards.source, replica)
     eventually(lambda: keys_in_slot(replica) == 0, 20, "the promoted replica drops the keys")
     eventually(lambda: replica.info("persistence")["aof_rewrite_in_progress"] == "0", 60)
     replica.kill()
@@ -37,21 +38,25 @@ def check_promoted_replica_drops_moved_keys(options, keys, restart):
     equal((replica.call("KEYS", "*"), marks(replica)), ([b"f"], []))
 
 
+@pytest.mark.threads
 def test_a_promoted_replica_drops_the_keys_of_a_slot_that_has_moved(options):
     check_promoted_replica_drops_moved_keys(options, 1000, restart=False)
 
 
+@pytest.mark.extended
 def test_a_replica_remembers_over_a_restart_which_slots_have_moved(options):
     check_promoted_replica_drops_moved_keys(options, 5000, restart=True)
 
 
+@pytest.mark.extended
 def test_a_source_that_died_after_the_hand_over_returns_to_its_own_shard(options):
-    shards = Shards(options.server, node_timeout_ms=2000)
+    shards = Shards(options.server)
     source, replica = shards.source, shards.add_replica(shards.source)
     source.call("CLUSTER", "SAVECONFIG")
     shutil.copy(source.path("nodes.conf"), source.path("before"))
     shards.move()
-    shards.fail_over(source, replica)
+    with fast_failure_detection(shards.servers):
+        shards.fail_over(source, replica)
     shutil.copy(source.path("before"), source.path("nodes.conf"))  # as if it had died before it could save the change
     # It learns of its successor first, and loses its last slot to the target.
     shards.target.stop()
@@ -85,12 +90,13 @@ def check_move_carries_on(shards):
 
 
 def test_a_move_carries_on_after_failovers_of_source_and_target(options):
-    shards = Shards(options.server, node_timeout_ms=2000)
+    shards = Shards(options.server)
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
     shards.wait_until_replicas_have_all()
-    shards.fail_over(shards.source, of_source)
-    shards.fail_over(shards.target, of_target)
+    with fast_failure_detection(shards.servers):
+        shards.fail_over(shards.source, of_source)
+        shards.fail_over(shards.target, of_target)
     check_move_carries_on(shards)
 
 
@@ -114,12 +120,13 @@ def test_a_move_carries_on_after_manual_failovers_to_and_fro(options):
 
 
 def test_redis_cli_finishes_a_move_after_a_failover(options):
-    shards = Shards(options.server, node_timeout_ms=2000)
+    shards = Shards(options.server)
     replica, _ = shards.add_replica(shards.source), shards.add_replica(shards.target)
     half_move(shards)
     shards.wait_until_replicas_have_all()
     failed = shards.source
-    shards.fail_over(failed, replica)
+    with fast_failure_detection(shards.servers):
+        shards.fail_over(failed, replica)
     failed.start()
     eventually(lambda: failed.info("replication").get("master_link_status") == "up" and marks(failed), 60, "it returns as a replica")
     shards.redis_cli("--cluster", "fix", replica.address, check=False)
@@ -127,8 +134,9 @@ def test_redis_cli_finishes_a_move_after_a_failover(options):
     equal(shards.primary_of(SLOT).call("MGET", "{b}moved", "{b}stays"), [b"1", b"2"])  # it may choose either node
 
 
+@pytest.mark.extended
 def test_replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
-    shards = Shards(options.server, node_timeout_ms=2000, appendonly="no")
+    shards = Shards(options.server, appendonly="no")
     of_source, of_target = shards.add_replica(shards.source), shards.add_replica(shards.target)
     eventually(lambda: os.path.exists(of_source.path("dump.rdb")))
     of_source.kill()
@@ -141,8 +149,9 @@ def test_replicas_know_open_slots_after_a_full_sync_and_a_restart(options):
     of_target.start()
     shards.wait_until_replicas_have_all()
     equal((shards.source.info("stats")["sync_full"], shards.target.info("stats")["sync_full"]), ("2", "1"))
-    shards.fail_over(shards.target, of_target)
-    shards.fail_over(shards.source, of_source)
+    with fast_failure_detection(shards.servers):
+        shards.fail_over(shards.target, of_target)
+        shards.fail_over(shards.source, of_source)
     check_move_carries_on(shards)
 
 
@@ -184,6 +193,7 @@ def test_replicas_that_know_no_open_slots_get_no_errors(options):
     equal(shards.source.info("stats")["sync_full"], "1")
 
 
+@pytest.mark.extended
 def test_an_import_of_a_primary_that_sends_no_marks_is_not_dropped(options):
     """The slot comes back to a shard that had given it away."""
     shards = Shards(options.server, node_timeout_ms=2000, source=options.reference)

@@ -106,6 +106,7 @@ def check_copies_of_import(options, source, databases=1, redis=False):
     equal(shards.target.call("FUNCTION", "LIST"), functions)
 
 
+@pytest.mark.extended
 def test_replica_and_aof_get_an_import_from_tessera(options):
     check_copies_of_import(options, options.server, databases=2)
 
@@ -251,6 +252,7 @@ def test_an_import_does_not_become_part_of_a_busy_script(options):
         eventually(lambda: keys_in_slot(replica) == 1, 10, "the replica has the key")
 
 
+@pytest.mark.extended
 def test_the_source_keeps_the_slot_while_an_electable_replica_lacks_it(options):
     shards = Shards(options.server, node_timeout_ms=2000)
     replica = shards.add_replica(shards.target)
@@ -314,6 +316,7 @@ def test_a_full_target_fails_the_import_instead_of_evicting_its_keys(options):
     equal(keys_in_slot(shards.source), 300)
 
 
+@pytest.mark.extended
 def test_a_failed_replica_is_waited_for_but_not_one_that_never_stands(options):
     shards = Shards(options.server, node_timeout_ms=2000)
     replica = shards.add_replica(shards.target)

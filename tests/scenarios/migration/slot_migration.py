@@ -49,6 +49,7 @@ def move(source, target, *ranges):
     )
 
 
+@pytest.mark.extended
 def test_all_keys_move_and_replicas_have_them(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes", enable_debug_command="yes")
     cluster.create(replicas=1)
@@ -76,6 +77,7 @@ def test_all_keys_move_and_replicas_have_them(options):
     cluster.wait_until_replicas_have_all()
 
 
+@pytest.mark.extended
 def test_writes_go_on_while_slots_go_to_and_fro(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes")
     cluster.create(replicas=1)
@@ -93,9 +95,9 @@ def test_writes_go_on_while_slots_go_to_and_fro(options):
     print(writer.report())
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
-    cluster = Cluster(options.server, 6, appendonly="yes", appendfsync="always", repl_diskless_sync_delay=0)
+    cluster = Cluster(options.server, 6, appendonly="yes", appendfsync="always", repl_diskless_sync_delay=0, node_timeout_ms=2000)
     cluster.create(replicas=1)
     writer = ClusterWriter([server.port for server in cluster.servers])
     writer.start()
@@ -126,7 +128,7 @@ def test_whoever_dies_no_write_is_lost_and_no_slot_open(options):
     writer.end()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(options):
     """These are dropped a few at a time all the same."""
     cluster = Cluster(options.server, 3, node_timeout_ms=15_000)
@@ -168,6 +170,7 @@ def test_scripts_and_transactions_do_not_wait_for_old_keys(options):
         contains(client.pipeline([["MULTI"], words, ["EXEC"]])[-1][0], b"dedicated connection")
 
 
+@pytest.mark.extended
 def test_slots_move_while_clients_keep_both_ends_busy(options):
     """The stream of their writes must not outrun the link, nor the target's slow commands starve it."""
     cluster = Cluster(options.server, 3, node_timeout_ms=15000)
@@ -194,6 +197,7 @@ def test_slots_move_while_clients_keep_both_ends_busy(options):
     equal((job[b"state"], job[b"message"], target.call("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", b"", 101_000))
 
 
+@pytest.mark.extended
 def test_half_moved_keys_are_nobodys(options):
     """Neither counted nor found at the target, and dropped when the migration is cancelled."""
     cluster = Shards(options.server)
@@ -219,10 +223,10 @@ def test_half_moved_keys_are_nobodys(options):
     equal(move(source, target, SLOT, SLOT)[b"state"], b"success")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_what_is_dropped_stays_dropped(options):
     """Also in snapshots that begin while it is: for a replica, and for the append-only file."""
-    cluster = Cluster(options.server, 6, appendonly="yes", auto_aof_rewrite_percentage=0, repl_diskless_sync_delay=0)
+    cluster = Cluster(options.server, 6, appendonly="yes", auto_aof_rewrite_percentage=0, repl_diskless_sync_delay=0, node_timeout_ms=2000)
     cluster.create(replicas=1)
     source, target = source_and_target(cluster)
     replica = cluster.by_id(next(id for id, node in cluster.nodes().items() if node.primary_id == node_id(source)))
@@ -246,10 +250,10 @@ def test_what_is_dropped_stays_dropped(options):
     equal(source.call("CLUSTER", "COUNTKEYSINSLOT", SLOT), 0)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_replicas_are_waited_for_while_keys_are_dropped(options):
     """Otherwise their unread output would disconnect them, and they would need a full synchronisation."""
-    cluster = Cluster(options.server, 6, appendonly="no", repl_diskless_sync_delay=0)
+    cluster = Cluster(options.server, 6, appendonly="no", repl_diskless_sync_delay=0, node_timeout_ms=2000)
     cluster.create(replicas=1)
     cluster.wait_until_replicas_online()  # the keys must reach the replica as a stream, not in its first snapshot
     source, target = source_and_target(cluster)
@@ -321,7 +325,7 @@ def test_the_makers_words_are_refused_as_they_refuse_them(options):
         binary = program_from(variable)
         answers = []
         for server in (options.server, binary):
-            cluster = Cluster(server, 2).start()
+            cluster = Cluster(server, 2, node_timeout_ms=2000).start()
             first, second = cluster.servers
             first.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
             second.call("CLUSTER", "SET-CONFIG-EPOCH", 5)

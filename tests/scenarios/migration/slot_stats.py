@@ -36,7 +36,7 @@ def is_right(server):
     eventually(lambda: told(server) == added_up(server), 30, "each slot is the sum of its keys")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_memory_of_a_slot_is_that_of_its_keys(options):
     families = Families(options.server)
     server = Server(options.server, cluster_enabled="yes", cluster_slot_stats_enabled="mem", appendonly="yes").start()

@@ -4,6 +4,8 @@ import re
 import shutil
 from pathlib import Path
 
+import pytest
+
 from support.cluster import info_of, node_id
 from support.in_sync import held_back, wait_for_in_sync
 from support.resp import Error, ReplyError
@@ -69,6 +71,7 @@ def lose_data(server):
     shutil.rmtree(server.path("appendonlydir"))
 
 
+@pytest.mark.extended
 def test_an_interrupted_migrate_leaves_no_second_copy(options):
     cluster = start(options)
     source_replica, target_replica = (add_in_sync_replica(cluster, primary) for primary in (cluster.source, cluster.target))
@@ -106,6 +109,7 @@ def test_an_interrupted_migrate_leaves_no_second_copy(options):
     equal(call(cluster, "MGET", "{b}timeout", "{b}failover", "{b}kept"), [None, None, b"3"])
 
 
+@pytest.mark.extended
 def test_a_source_that_goes_back_deletes_only_equal_copies(options):
     cluster = start(options, appendonly="no")
     source, target = cluster.source, cluster.target
@@ -136,6 +140,7 @@ def test_a_source_that_goes_back_deletes_only_equal_copies(options):
     equal(call(cluster, "GET", "{b}changed"), b"acknowledged")
 
 
+@pytest.mark.extended
 def test_a_source_that_may_not_dump_deletes_copies_and_warns(options):
     cluster = start(options, appendonly="no")
     source, target = cluster.source, cluster.target
@@ -153,6 +158,7 @@ def test_a_source_that_may_not_dump_deletes_copies_and_warns(options):
     equal(call(cluster, "GET", "{b}key"), None)
 
 
+@pytest.mark.extended
 def test_a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(options):
     cluster = start(options, min_sync_replicas=1)
     source = cluster.source
@@ -188,6 +194,7 @@ def test_a_replica_stays_in_sync_while_it_saves_an_open_slot(options):
     equal(operator.read(), b"OK")
 
 
+@pytest.mark.extended
 def test_a_slot_that_opens_fails_no_read_of_another_slot(options):
     cluster = start(options, min_sync_replicas=1)
     replica = add_in_sync_replica(cluster, cluster.source)
@@ -199,6 +206,7 @@ def test_a_slot_that_opens_fails_no_read_of_another_slot(options):
         equal(client("GET", "{b}key"), b"settled")
 
 
+@pytest.mark.extended
 def test_each_offer_to_a_failed_target_is_logged(options):
     cluster = start(options, cluster_require_full_coverage="no")
     source, target = cluster.source, cluster.target
@@ -221,6 +229,7 @@ def wait_for_five_voters(cluster):
         eventually(lambda: (info := info_of(server))["cluster_voters"] == "all" and int(info["cluster_voters_count"]) == 5, 60)
 
 
+@pytest.mark.extended
 def test_a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
     cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no", appendfsync="always")
     source, target = cluster.source, cluster.target
@@ -259,6 +268,7 @@ def test_a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
     equal(call(cluster, "GET", "{b}key"), b"acknowledged")
 
 
+@pytest.mark.extended
 def test_a_claim_that_only_the_source_has_heard_loses_nothing(options):
     cluster = start(options, cluster_voters="all", cluster_require_full_coverage="no")
     source, target = cluster.source, cluster.target
@@ -281,6 +291,7 @@ def test_a_claim_that_only_the_source_has_heard_loses_nothing(options):
     cluster.wait_until_agreed()
 
 
+@pytest.mark.extended
 def test_the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(options):
     cluster = start(options)
     target, replica = add_empty_target(cluster)
@@ -296,6 +307,7 @@ def test_the_replica_of_a_new_shard_takes_over_slots_that_it_has_not_heard_of(op
     equal(owner_seen_by(cluster.source, SLOT), node_id(replica))
 
 
+@pytest.mark.extended
 def test_a_new_shard_keeps_the_keys_that_it_has_imported_one_by_one(options):
     cluster = start(options)
     target, _ = add_empty_target(cluster)

@@ -59,6 +59,7 @@ def figures(before, after, keys):
     return moved, shares
 
 
+@pytest.mark.extended
 def test_slots_move_few_keys_and_stay_even(options):
     keys = [f"user:{random.Random(index).getrandbits(40)}" for index in range(options.keys)]
     table = three_ranges()

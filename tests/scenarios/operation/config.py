@@ -180,6 +180,7 @@ def test_shutdown_options_of_signals(options):
     assert os.path.exists(server.path("dump.rdb"))
 
 
+@pytest.mark.extended
 def test_a_shutdown_that_waits_tells_how_long(options):
     primary = Server(options.server, shutdown_timeout=60, repl_diskless_sync_delay=0).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()

@@ -2,6 +2,8 @@
 
 import os
 
+import pytest
+
 from support.cluster_tool import tool
 from support.findings import as_on_a_quiet_machine
 from support.group import Group
@@ -122,6 +124,7 @@ def test_secrets_as_editors_save_them(options):
     eventually(lambda: all(len(cluster.nodes(node)) == 2 for node in cluster.servers), 20, "the nodes admit each other")
 
 
+@pytest.mark.extended
 def test_the_status_warns_if_one_failure_would_stop_failover(options):
     with Group(options.server, size=2, cluster_node_timeout=15_000) as group:
         contains(status_of(options, group.primary()), "no replica can be elected: 1 of 2 voters would remain")
@@ -131,7 +134,7 @@ def test_the_status_warns_if_one_failure_would_stop_failover(options):
             replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
         eventually(lambda: "has no replica that may be elected" in status_of(options, group.primary()), 30, interval_s=0.5)
 
-    cluster = ShapedCluster(options.server, 1, 2, appendonly="no")
+    cluster = ShapedCluster(options.server, 1, 2, appendonly="no", cluster_node_timeout=2000)
     ports = [free_port() for _ in range(3)]
     for port in ports:
         cluster.add(metrics_port=port)

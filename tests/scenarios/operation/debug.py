@@ -23,6 +23,7 @@ def pair(options, **more):
     return first, second
 
 
+@pytest.mark.extended
 def test_messages_of_a_type_are_lost(options):
     first, second = pair(options, cluster_node_timeout=1000)
     other = node_id(second)
@@ -106,6 +107,7 @@ def test_wrong_checksums_count_or_not(options):
         equal(client("GET", "k"), b"v")
 
 
+@pytest.mark.extended
 def test_output_buffers_stay_or_go(options):
     server = Server(options.server, enable_debug_command="yes").start()
     with server.client() as idle, server.client() as client:

@@ -291,6 +291,7 @@ def test_an_rdb_file_that_is_newer_than_the_aof_is_kept(options):
     equal(backups(), [], "an older RDB file needs no backup")
 
 
+@pytest.mark.threads
 @pytest.mark.extended
 def test_the_creator_joins_nodes_over_tls(options):
     authority = Authority()

@@ -75,6 +75,7 @@ def six_incidents(options):
         yield cluster, open_page(*cluster.servers)
 
 
+@pytest.mark.extended
 def test_six_incidents(options):
     with six_incidents(options) as (cluster, port):
         wait_for_text(
@@ -93,7 +94,7 @@ def test_six_incidents(options):
         assert any(row["name"].endswith(" worker") for row in top["clients"])
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("browser")
 @pytest.mark.long_form(1)
 def test_six_incidents_in_a_browser(options):
     browser, directory = Browser(), options.screenshots or temporary_directory()
@@ -109,6 +110,7 @@ def test_six_incidents_in_a_browser(options):
     eventually(lambda: not browser.evaluate("document.getElementById('stale').hidden"), 60, "the page shows that it is old", 1)
 
 
+@pytest.mark.extended
 def test_a_healthy_cache_under_load_has_no_finding(options):
     cluster = EqualShards(options.server, 3, node_timeout_ms=120_000, maxmemory_policy="allkeys-lru")
     replica = cluster.add_replica(cluster.source)
@@ -149,6 +151,7 @@ def test_a_long_transaction_is_a_stall_also_on_proxy_port(options):
     tool(options.server, "status", "-p", node.options["proxy-port"], "--timeout=60", says="Stalls")
 
 
+@pytest.mark.extended
 def test_data_that_was_loaded_before_the_first_sessions_is_no_leak(options):
     server = new_server(options)
 
@@ -191,6 +194,7 @@ def test_sudden_evictions_and_a_copy_that_has_stopped(options):
     tool(options.server, "top", target.address, "--timeout=60", says="A copy or a restore began")
 
 
+@pytest.mark.extended
 def test_the_timeline(options):
     cluster = EqualShards(options.server, 3, node_timeout_ms=120_000)
     replica, port = cluster.add_replica(cluster.source), open_page(cluster.target)

@@ -214,6 +214,7 @@ def test_exporter(options):
         equal(sorted(found[server] - own), [], "names the exporter finds here and the page does not have")
 
 
+@pytest.mark.extended
 def test_ready_means_loaded(options):
     server = monitored(options.server, appendonly="yes").start()
     with server.client(timeout_s=60) as client:
@@ -250,6 +251,7 @@ def test_ready_means_synchronised(options):
     equal(get(replica.http, "/readyz")[0], 200)
 
 
+@pytest.mark.extended
 def test_ready_means_slots_served(options):
     cluster = Cluster(options.server, nodes=3, node_timeout_ms=6000, appendonly="no")
     for server in cluster.servers:
@@ -268,6 +270,7 @@ def test_ready_means_slots_served(options):
         equal(get(server.http, "/healthz")[0], 200)
 
 
+@pytest.mark.extended
 def test_not_ready_while_shutting_down(options):
     primary = monitored(options.server, repl_diskless_sync_delay=0, shutdown_timeout=60).start()
     replica = Server(options.server, replicaof=["127.0.0.1", primary.port]).start()

@@ -9,6 +9,8 @@ import signal
 import socket
 import subprocess
 
+import pytest
+
 from support.process import Server, run, temporary_directory
 from support.resp import Error
 from support.scenario import ROOT, contains, equal
@@ -53,6 +55,7 @@ def test_every_thread_reports_a_crash(options):
     contains(report_of(server), "crashed by signal: 11")
 
 
+@pytest.mark.extended
 def test_a_signal_leaves_a_report(options):
     for number in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL):
         server = Server(options.server, logfile="the.log", pidfile="my.pid").start()
@@ -153,6 +156,7 @@ def test_systemd_hears_when_the_data_are_loaded_and_that_the_end_begins(options)
     equal(asks_for_time(before), True, "loading may take its time")
 
 
+@pytest.mark.extended
 def test_systemd_does_not_end_whose_shutdown_was_called_off(options):
     manager = Manager()
     server = Server(options.server, prefix=["env", f"NOTIFY_SOCKET={manager.path}"], supervised="systemd",
@@ -213,6 +217,7 @@ def test_a_limit_of_file_sizes_is_a_full_disk(options):
         equal(client("GET", "small"), b"value")
 
 
+@pytest.mark.extended
 def test_a_server_that_hangs_is_unhealthy(options):
     server = Server(options.server).start()
     environment = {**os.environ, "TESSERA_HOST": "127.0.0.1", "TESSERA_PORT": str(server.port)}

@@ -126,6 +126,7 @@ def test_slot_migrations_and_failovers(options):
     wait_for_warning(shards.source, "Lost 1 slots")
 
 
+@pytest.mark.release
 @SYNC_REPLICAS
 def test_a_declared_shape(options, sync_replicas):
     settings = {"cluster_join_secret": "a long secret of the test", "cluster_node_timeout": 15_000, "target_sync_replicas": sync_replicas}

@@ -34,6 +34,7 @@ def activity(server):
     return server.call("LATENCY", "REPORT").decode()
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_errors_are_a_problem_while_they_last(options):
     server = new_server(options, metrics_port=free_port())
@@ -100,6 +101,7 @@ def test_clients_that_expect_another_port(options):
     wait_for_finding(options, cluster.source, "Missing port", replica.address)
 
 
+@pytest.mark.extended
 def test_errors_that_clients_handle_do_not_count(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     handled = [
@@ -142,6 +144,7 @@ def test_a_lost_script_and_a_pool_that_is_closed_again_and_again(options):
     eventually(are_both_named, 90, "the status names both", interval_s=0.5)
 
 
+@pytest.mark.extended
 def test_a_forgotten_pause_and_an_endless_script_on_another_shard(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", busy_reply_threshold=100)
     cluster.third.call("CLIENT", "PAUSE", 600_000, "WRITE")
@@ -192,6 +195,7 @@ def test_a_slow_link_and_connections_that_are_reset(options):
     eventually(are_both_named, 90, "the status names both", interval_s=0.5)
 
 
+@pytest.mark.extended
 def test_a_silent_replica_and_its_synchronisations(options):
     primary = new_server(options, repl_diskless_sync_delay=0, repl_backlog_size="16kb")
     replica = new_server(options, replicaof=[primary.host, primary.port])
@@ -224,7 +228,8 @@ def test_cpu_time_tells_a_command_from_the_host(options):
     contains(findings(options, server)["Stalls"], "in EVAL")
 
 
-@pytest.mark.long_only
+@pytest.mark.timed
+@pytest.mark.heavy("alone")
 @pytest.mark.long_form(1)
 def test_a_busy_main_thread_and_a_starved_host(options):
     server = new_server(options)
@@ -321,7 +326,7 @@ def has_recorded_role(replica):
 
 @pytest.mark.extended
 def test_repeated_failovers_and_a_death(options):
-    with Group(options.server, witnesses=1) as group:
+    with Group(options.server, witnesses=1, cluster_node_timeout=2000) as group:
         for _ in range(4):
             former, (successor,) = group.primary(), group.replicas()
             eventually(lambda: link_is_up(successor) and former.client()("FAILOVER") == b"OK", 60, "the failover starts")

@@ -93,6 +93,7 @@ def info_calls(server):
     return int(server.info("commandstats").get("cmdstat_info", "calls=0").split(",")[0].removeprefix("calls="))
 
 
+@pytest.mark.extended
 def test_a_cluster(options):
     cluster, replicas = zoned_cluster(options)
     source, target, third = cluster.source, cluster.target, cluster.third
@@ -143,6 +144,7 @@ def test_a_cluster(options):
     tool(options.server, "status", target.address, exit_code=3, says="Connection refused")
 
 
+@pytest.mark.extended
 def test_a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
     cluster = Shards(options.server, appendonly="no")
     port = open_metrics(cluster.source)
@@ -171,6 +173,7 @@ def test_a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(opti
     tool(options.server, "status", cluster.target.address, "--timeout", 60, password="secret", says="Nodes up: 3 of 3")
 
 
+@pytest.mark.threads
 def test_a_declared_shape_with_a_password(options):
     cluster = ShapedCluster(options.server, 3, 0, requirepass="secret", masterauth="secret")
     first = cluster.add()
@@ -185,6 +188,7 @@ def test_a_declared_shape_with_a_password(options):
         contains(text, part)
 
 
+@pytest.mark.extended
 def test_with_tls_only(options):
     """Two nodes are enough, and need few handshakes. Those run at a low priority, and are slow on a busy machine."""
     authority = Authority()
@@ -202,8 +206,9 @@ def test_with_tls_only(options):
     tool(*status, "--tls", "--cacert", Authority("other").certificate, password="secret", exit_code=3, says="certificate")
 
 
+@pytest.mark.extended
 def test_a_group(options):
-    with Group(options.server, witnesses=1) as group:
+    with Group(options.server, witnesses=1, cluster_node_timeout=2000) as group:
         primary, (replica,), witness = group.primary(), group.replicas(), group.nodes[-1]
         port = open_metrics(witness)
         page = wait_for_page(port, "Failover group mymaster", "Healthy")
@@ -225,9 +230,10 @@ def test_a_server_and_its_replica(options):
     eventually(lambda: link_is_up(replica), 60, "the replica is in sync")
     equal(wait_for_page(port, "Primary with replicas", "Healthy").row_of(replica)["Role"], "replica")
     server.kill()
-    tool(options.server, "status", replica.address, exit_code=1, says=f"The server is down: its primary {server.address}")
+    tool(options.server, "status", replica.address, "--timeout=60", exit_code=1, says=f"The server is down: its primary {server.address}")
 
 
+@pytest.mark.extended
 def test_a_primary_that_refuses_clients_is_a_problem(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     data_port, proxy_port = cluster.source.address, f"{cluster.source.host}:{cluster.source.options['proxy-port']}"
@@ -276,7 +282,7 @@ def test_a_cluster_of_redis(options):
         contains(text, part)
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("browser")
 @pytest.mark.long_form(1)
 def test_in_a_browser(options):
     browser = Browser()

@@ -2,6 +2,8 @@
 
 import signal
 
+import pytest
+
 from support.group import Group
 from support.process import Server
 from support.scenario import contains, equal
@@ -25,6 +27,7 @@ def busy_server(options, **settings):
     return server
 
 
+@pytest.mark.extended
 def test_a_script_that_has_written_is_left_out_of_the_files_and_the_replicas(options):
     library = "#!lua name=lib\nredis.register_function('spin', function() " + HALF_DONE + " end)"
     for commands in (
@@ -55,6 +58,7 @@ def test_a_second_signal_does_not_wait_for_the_script(options):
         equal(server.start().call("KEYS", "*"), [b"before"])
 
 
+@pytest.mark.extended
 def test_a_script_that_only_reads_or_ends_in_time_costs_no_data(options):
     ends = "redis.call('set', 'first', 1) local n = 0 for i = 1, 5e7 do n = n + i end redis.call('set', 'last', 1)"
     for script, keys in (("while true do end", {b"before"}), (ends, {b"before", b"first", b"last"})):

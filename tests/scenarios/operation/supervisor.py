@@ -51,7 +51,7 @@ def test_nodes_share_the_port_and_are_restarted(options):
     cluster.stop(signal.SIGINT)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_changes_of_the_shards_survive_a_kill(options):
     cluster, limit = Supervisor(options), ["--", "--maxmemory", "60mb", "--maxmemory-policy", "allkeys-lru"]
     client = cluster.start("--shards", 1, *limit).connect()
@@ -86,7 +86,7 @@ def sum_of_container_shares(cluster):
 
 
 # Two more nodes take 5 % of maxmemory. jemalloc adds a page to each value of 20 KB, so those fill the container too.
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("value_bytes, under_writes, kept", [(10_000, False, 0.92), (20_000, False, 0.85), (20_000, True, 0.85)])
 def test_a_full_cache_grows_and_shrinks_within_its_container(options, value_bytes, under_writes, kept):
     group, value, numbers = MemoryGroup(200 * MB), os.urandom(value_bytes), itertools.count()
@@ -121,6 +121,7 @@ def test_a_full_cache_grows_and_shrinks_within_its_container(options, value_byte
         assert cluster.connect().ok("DBSIZE") > kept * full
 
 
+@pytest.mark.extended
 def test_maxmemory_always_counts_for_the_whole_cluster(options):
     cluster = Supervisor(options)
 

@@ -1,5 +1,7 @@
 """The status and its page name the zone or host whose loss would stop a cluster, and their remedy works."""
 
+import pytest
+
 from support.cluster import Cluster, node_id, nodes_seen_by
 from support.cluster_tool import report, tool
 from support.findings import as_on_a_quiet_machine
@@ -58,8 +60,9 @@ def test_four_shards_in_three_zones_by_hand(options):
     wait_for_status(options, first, ": Healthy", SURVIVES)
 
 
+@pytest.mark.extended
 def test_four_shards_in_three_zones_with_a_shape(options):
-    cluster = ShapedCluster(options.server, 4, 1, appendonly="no", cluster_voters="primaries")
+    cluster = ShapedCluster(options.server, 4, 1, appendonly="no", cluster_voters="primaries", cluster_node_timeout=2000)
     zones = {cluster.add(availability_zone=zone, availability_host=f"host-{index}"): zone for index, zone in enumerate("abcabcab")}
     cluster.wait_for("done")
     wait_for_status(options, cluster.servers[0], "1 warning", "2 of 4 voters", "Set cluster-voters to its default, auto, on every node")

@@ -30,6 +30,7 @@ class ThreadLimit:
         self._file.write_bytes(bytes(threads))
 
 
+@pytest.mark.extended
 def test_a_start_fails_with_a_message_whichever_thread_is_missing(options):
     limit = ThreadLimit()
     for threads in itertools.count():

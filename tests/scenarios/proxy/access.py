@@ -67,6 +67,7 @@ def secured_shards_and_spare(binary, timeout_ms=15_000):
     return cluster, cluster.add(proxy_port=free_port())
 
 
+@pytest.mark.extended
 def test_tls_and_a_password_through_a_spare(options):
     cluster, spare = secured_shards_and_spare(options.server)
     client, value = connect(spare, tls=cluster.tls), b"x" * 3_000_000
@@ -80,6 +81,7 @@ def test_tls_and_a_password_through_a_spare(options):
     assert plain.at_end()
 
 
+@pytest.mark.extended
 def test_shards_resolve_a_transaction_over_tls(options):
     cluster, spare = secured_shards_and_spare(options.server, timeout_ms=120_000)  # the pause ends within it
     client = connect(spare, tls=cluster.tls)

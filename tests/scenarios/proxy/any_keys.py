@@ -135,6 +135,7 @@ def test_keys_of_one_shard_need_no_copy_and_no_record(options):
     equal((client("RPUSH", third, "later"), worker.read(), client("LPOP", A)), (1, b"later", b"later"))
 
 
+@pytest.mark.extended
 def test_the_cost_of_a_script_is_linear(options):
     client = connect(ProxiedShards(options.server, node_timeout_ms=120_000, proxy_max_transfer="1mb").target)
     client.ok("RPUSH", A, *(f"{i:0900}" for i in range(2000)))
@@ -151,6 +152,7 @@ def test_the_cost_of_a_script_is_linear(options):
     equal(client("EVAL", follow, 0), b"500")
 
 
+@pytest.mark.extended
 def test_many_due_jobs_move_to_a_long_queue(options):
     client, jobs = connect(ProxiedShards(options.server, node_timeout_ms=120_000).target), [f"{i:0900}" for i in range(9000)]
     client.pipeline([("RPUSH", A, *jobs[:5000]), ("ZADD", C, *(word for job in jobs[5000:] for word in (1, job)))])
@@ -200,6 +202,7 @@ def test_other_scripts_run_while_one_waits_for_a_shard(options, engine):
     equal(clients[1]("GET", keys[0][0]), b"1")
 
 
+@pytest.mark.extended
 def test_the_time_that_a_script_waits_gives_no_client_a_busy_error(options):
     cluster = ProxiedShards(options.server, busy_reply_threshold=3000)
     entry = cluster.target

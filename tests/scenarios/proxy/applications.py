@@ -118,7 +118,7 @@ class Application(Background):
         self.wait_until(lambda: self.has_accounted_for(accepted, client), "accounts for all accepted jobs")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_no_job_is_lost(options):
     cluster = ShapedCluster(options.server, 3, 1, cluster_node_timeout=4000, target_sync_replicas=-1, min_sync_replicas=0)
     entry = cluster.add(proxy_port=free_port())

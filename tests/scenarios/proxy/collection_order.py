@@ -36,6 +36,7 @@ def fill(client, size):
     return keys
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 @pytest.mark.long_form(1, members=100_000)
 def test_a_scan_continues_in_any_script_on_any_node(options):
@@ -68,6 +69,7 @@ def test_listings_have_the_order_of_the_owner(options):
         equal(client(*across(LONG_LOOP + CALL, *read)), plain(*read))
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_the_order_after_a_change_is_the_one_that_remains(options):
     clients = [connect(server) for server in ProxiedShards(options.server).servers]

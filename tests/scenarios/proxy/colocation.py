@@ -4,6 +4,8 @@ import itertools
 import re
 from pathlib import Path
 
+import pytest
+
 from support.certificates import Authority
 from support.cluster_tool import tool
 from support.ports import free_port
@@ -15,6 +17,7 @@ from support.shards import owner_seen_by
 from support.slots import key_slot
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 # At the ends of three equal ranges, where growth takes its slots.
 EDGES = [next(key for key in map("q{}".format, itertools.count()) if abs(key_slot(key) - slot) < 20) for slot in (30, 5430, 5500, 16350)]
 

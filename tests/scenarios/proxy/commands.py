@@ -17,6 +17,7 @@ def wait_until_blocked(observer, id):
     eventually(lambda: b"flags=b" in observer.ok("CLIENT", "LIST", "ID", id), 60, "the client is blocked")
 
 
+@pytest.mark.extended
 def test_every_node_shows_one_standalone_primary(options):
     cluster = ProxiedShards(options.server, cluster_databases=2, enable_debug_command="yes")
     replica = cluster.add_replica(cluster.source)

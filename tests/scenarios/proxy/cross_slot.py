@@ -89,6 +89,7 @@ def test_the_shards_abort_without_the_entry_node(options):
     equal(halted.servers[1].info()["proxy_transaction_recoveries"], "1")
 
 
+@pytest.mark.extended
 def test_nothing_waits_for_a_decider_that_has_failed(options):
     halted = Halted(options.server, cluster_require_full_coverage="no", proxy_timeout=1)
     (decider, prepared, last), key = halted.servers, halted.keys[1]
@@ -141,6 +142,7 @@ def test_a_refusal_of_one_shard_changes_nothing(options):
     contains(cluster.source.client()("CLUSTER", "TXN", "DECIDE", "id", 0, "", ""), b"syntax error")
 
 
+@pytest.mark.extended
 def test_limits_and_figures(options):
     cluster = ProxiedShards(options.server, proxy_max_transfer="10kb", slowlog_log_slower_than=0)
     client, names = connect(cluster.target), [f"element:{i}" for i in range(5000)]
@@ -286,6 +288,7 @@ def test_a_slot_that_migrates_key_by_key(options):
     equal(client.read(), [b"2", b"2", b"1", b"2"])
 
 
+@pytest.mark.extended
 def test_a_key_that_migrate_is_sending(options):
     cluster, elsewhere = ProxiedShards(options.server), Shards(options.server).source
     client, mover = connect(cluster.third), cluster.source.client()
@@ -334,6 +337,7 @@ def test_indexes_events_and_client_side_caches_follow(options):
         equal(next_message(cache), [b"invalidate", [A.encode()]])
 
 
+@pytest.mark.extended
 def test_nodes_that_lack_the_feature(options):
     redis = shutil.which("redis-server")
     cluster = ProxiedShards(options.server)

@@ -99,6 +99,7 @@ def test_unused_databases_take_no_memory(options):
     assert sixteen - one < 500_000
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_swapdb_reaches_all_shards_their_replicas_and_their_files(options):
     cluster = ProxiedShards(options.server, appendonly="yes")
@@ -127,6 +128,7 @@ def test_swapdb_reaches_all_shards_their_replicas_and_their_files(options):
     equal(live("MGET", *KEYS), [b"new"] * 3)
 
 
+@pytest.mark.extended
 def test_swapdb_while_a_slot_migrates(options):
     cluster = ProxiedShards(options.server)
     live, staging = connect(cluster.third), in_database(cluster.third, 1)

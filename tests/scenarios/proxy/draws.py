@@ -30,6 +30,7 @@ def check_runs(servers, name, reply):
     equal(set(runs()), {reply})
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 @pytest.mark.parametrize("engine", ["lua", "luajit"])
 def test_all_runs_of_a_script_have_the_same_draws(options, engine):
@@ -77,6 +78,7 @@ def test_a_script_that_waits_for_a_lock_keeps_its_draws(options):
     check_runs([server], "waiting", client.read())
 
 
+@pytest.mark.extended
 def test_a_rare_write_to_another_shard_keeps_its_rate(options):
     client = connect(ProxiedShards(options.server).target)
     for _ in range(1000):
@@ -84,6 +86,7 @@ def test_a_rare_write_to_another_shard_keeps_its_rate(options):
     assert 50 < int(client("GET", C)) < 160
 
 
+@pytest.mark.extended
 def test_randomkey_in_a_script_favours_no_shard(options):
     client = connect(ProxiedShards(options.server).target)
     client.pipeline([("SET", key, 1) for key in (A, B, *(f"{{{C}}}{i}" for i in range(8)))])

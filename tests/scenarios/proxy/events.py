@@ -14,6 +14,7 @@ def subscriber(server, *command):
     return client
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_counts_and_messages_cover_all_nodes(options):
     cluster = ProxiedShards(options.server, enable_debug_command="yes")

@@ -43,6 +43,7 @@ def scan_some(client, cursor, found, steps):
     return cursor
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("synchronous", [False, True])
 @pytest.mark.sanitized
 def test_no_request_fails_during_maintenance(options, synchronous):
@@ -109,6 +110,7 @@ def test_a_slot_that_stays_half_migrated(options):
     equal((client("FLUSHALL"), [server.call("DBSIZE") for server in cluster.servers]), (b"OK", [0, 0, 0]))
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_requests_wait_for_the_next_primary_and_no_write_runs_twice(options):
     cluster = ProxiedShards(options.server, target_sync_replicas=-1, min_sync_replicas=0, proxy_timeout=120_000)
@@ -193,6 +195,7 @@ def test_a_dead_shard_fails_only_its_own_keys(options):
     eventually(lambda: client("INCR", KEYS[0]) == 1, 60)
 
 
+@pytest.mark.extended
 def test_a_client_that_does_not_read_uses_bounded_memory(options):
     # The logs would keep the long names below.
     cluster = ProxiedShards(options.server, appendonly="no", commandlog_request_larger_than=-1, slowlog_log_slower_than=-1)

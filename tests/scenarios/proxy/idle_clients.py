@@ -32,6 +32,7 @@ def outlast_idle_sessions(entry, owners, then=()):
     return clients
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_an_idle_client_keeps_its_state(options):
     cluster = ProxiedShards(options.server, appendonly="no")
@@ -63,6 +64,7 @@ def test_an_idle_client_keeps_its_state(options):
     assert victim.at_end()
 
 
+@pytest.mark.extended
 def test_wait_after_a_pause_covers_exactly_the_writes_of_its_client(options):
     cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=120_000)
     replica = cluster.add_replica(cluster.source)
@@ -96,7 +98,7 @@ def test_a_transaction_keeps_the_sessions_that_hold_its_locks(options):
     equal((halted.go_on(), halted.client("MGET", *halted.keys)), (b"OK", [b"1"] * 3))
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("builds")
 @pytest.mark.long_form(1)
 def test_a_session_that_has_written_to_an_older_node_stays(options):
     cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=120_000)

@@ -44,6 +44,7 @@ def test_queries_beside_a_half_applied_transaction(options, isolated):
     wait_until_locks_are_gone(halted.servers)
 
 
+@pytest.mark.extended
 def test_queries_keep_the_total_of_running_transfers(options):
     cluster = ProxiedShards(options.server)
     writer, readers = connect(cluster.source), [connect(cluster.target), cluster.third.client()]
@@ -61,6 +62,7 @@ def test_queries_keep_the_total_of_running_transfers(options):
     equal(writer("HGET", A, "n"), b"-600")
 
 
+@pytest.mark.extended
 def test_a_query_whose_client_leaves_ends_its_pause(options):
     halted = Halted(options.server)
     halted.begin_mset("new")
@@ -73,6 +75,7 @@ def test_a_query_whose_client_leaves_ends_its_pause(options):
     equal(halted.go_on(), b"OK")
 
 
+@pytest.mark.extended
 def test_a_locked_key_does_not_expire(options):
     halted = Halted(options.server)
     server, key = halted.servers[1], halted.keys[1]
@@ -109,6 +112,7 @@ def test_the_part_of_one_shard_has_a_limit(options):
     equal((client("DBSIZE"), client("MSET", A, value, C, value)), (0, b"OK"))
 
 
+@pytest.mark.extended
 def test_a_script_that_outlasts_its_locks_changes_nothing(options):
     cluster = ProxiedShards(options.server)
     client = connect(cluster.target)

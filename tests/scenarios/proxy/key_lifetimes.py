@@ -2,6 +2,8 @@
 
 import itertools
 
+import pytest
+
 from support.clocks import settable_clocks, shift_clocks
 from support.peak_memory import MB, evicted_keys, leave_free
 from support.proxy_port import KEYS, ProxiedShards, connect
@@ -58,6 +60,7 @@ def lock_without_a_break(cluster, request):
         yield observer
 
 
+@pytest.mark.extended
 def test_a_slot_that_is_always_locked_is_evicted(options):
     cluster = ProxiedShards(options.server, maxmemory_policy="allkeys-lru")
     rounds = lock_without_a_break(cluster, lambda key, other: ("MSET", key, b"x" * 20_000, other, 1))

@@ -34,6 +34,7 @@ def measure(cluster, client, *command):
     return reply, after[0] - before[0], after[1] - before[1]
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(2, keys=100_000)
 def test_a_loop_takes_requests_by_the_batch(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000)

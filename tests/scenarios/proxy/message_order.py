@@ -27,6 +27,7 @@ def stall_briefly(server):
     threading.Timer(0.05, server.cont).start()
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_messages_and_events_keep_their_order(options):
     cluster = ProxiedShards(options.server, notify_keyspace_events="El", node_timeout_ms=120_000)

@@ -67,6 +67,7 @@ def wait_for_calls(callers):
         caller.wait_for_writes(2)
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 @pytest.mark.long_form(1, failovers=20)
 def test_no_kind_of_request_fails_or_runs_twice(options):

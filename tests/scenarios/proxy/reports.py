@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from support.cluster_tool import report
 from support.proxy_port import KEYS, ProxiedShards, connect
 from support.scenario import contains, equal
@@ -66,6 +68,7 @@ def observe(options, tags):
     }
 
 
+@pytest.mark.extended
 def test_every_report_names_the_same_commands_and_keys(options):
     on_one_shard, across_shards = observe(options, KEYS[:1]), observe(options, KEYS)
     equal(on_one_shard["commandstats"]["eval"], (2 * ROUNDS, ROUNDS, True))
@@ -73,6 +76,7 @@ def test_every_report_names_the_same_commands_and_keys(options):
     equal(across_shards, on_one_shard)
 
 
+@pytest.mark.extended
 def test_a_script_across_shards_is_named_as_the_cause_of_its_stall(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     client, loops = connect(cluster.source), 100_000

@@ -52,6 +52,7 @@ def test_a_loaded_script_is_no_shared_setting_and_outlives_its_entry_node(option
     equal(client.pipeline([("EVALSHA", stored, 0), ("SCRIPT", "FLUSH"), ("SCRIPT", "EXISTS", stored)]), [7, b"OK", [0]])
 
 
+@pytest.mark.extended
 def test_a_frozen_replica_delays_no_load_and_brings_no_flushed_script_back(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000)
     replica = cluster.add_replica(cluster.target)

@@ -201,7 +201,8 @@ FAULTS = [
 ]  # fmt: skip
 
 
-@pytest.mark.extended
+@pytest.mark.release
+@pytest.mark.seeded
 @pytest.mark.long_form(35, rounds=500)
 @pytest.mark.in_child(launch=namespaces.run_inside)
 def test_fault_rounds(options):
@@ -236,6 +237,7 @@ def test_the_locks_of_a_frozen_coordinator_end_without_it(options):
         bank.goes_on(1)
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(3, backups=200)
 def test_a_backup_has_each_transfer_wholly_or_not_at_all(options):
     cluster, copy = ProxiedShards(options.server, appendonly="no"), new_server(options)
@@ -250,6 +252,7 @@ def test_a_backup_has_each_transfer_wholly_or_not_at_all(options):
         bank.judge_copy(copy.client())
 
 
+@pytest.mark.extended
 def test_the_checker_fails_without_the_locks(options):
     cluster = ProxiedShards(options.server, appendonly="no", enable_debug_command="yes")
     for server in cluster.servers:

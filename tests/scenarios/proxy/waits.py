@@ -320,6 +320,7 @@ def test_a_value_may_travel_for_longer_than_the_lease(options):
         assert cluster.target.call("GET", KEYS[1]) == value
 
 
+@pytest.mark.extended
 def test_a_query_without_a_timeout_ends_when_its_shard_fails(options):
     cluster = Shards(options.server, appendonly="no", node_timeout_ms=120_000)
     cluster.third.call("FT.CREATE", "index", "SCHEMA", "n", "NUMERIC")
@@ -330,7 +331,7 @@ def test_a_query_without_a_timeout_ends_when_its_shard_fails(options):
     contains(client.read(), b"does not respond on the cluster bus")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_primary_that_stays_cut_off_disconnects_the_writer_whose_reply_it_holds(options):
     cluster = Shards(options.server, node_timeout_ms=2000, busy_reply_threshold=1)
     client = cluster.source.client()

@@ -14,6 +14,7 @@ from support.scenario import contains, equal
 from support.shards import Shards
 from support.wait import eventually
 
+pytestmark = pytest.mark.extended
 OPTIONS = {"appendonly": "no", "save": "3600 1", "target_sync_replicas": 1, "min_sync_replicas": 0}
 KEY = "b"  # in the first of three shards
 WARNING = "gives up the promise of synchronous replication"
@@ -71,7 +72,6 @@ def shard_among_three(options):
     return [first, cluster.add_replica(first), cluster.add_replica(first)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("saved, expected", [("before the failover", b"1000"), ("after a later write", b"later")])
 def test_an_outsider_that_has_missed_a_failover_wins_only_with_all_writes(options, saved, expected):
     servers = shard_among_three(options)
@@ -91,7 +91,6 @@ def test_an_outsider_that_has_missed_a_failover_wins_only_with_all_writes(option
     equal(served_value(servers), expected)
 
 
-@pytest.mark.extended
 def test_an_outsider_wins_with_a_newer_replication_id_than_the_files_of_the_others(options):
     servers = shard_among_three(options)
     primary, member, outsider = write_after_a_snapshot(servers, eligible="no")

@@ -113,6 +113,7 @@ def full_sync(options, **both):
             server.kill()
 
 
+@pytest.mark.extended
 def test_full_sync_through_a_file(options):
     full_sync(options, repl_diskless_sync="no")
 
@@ -121,6 +122,7 @@ def test_full_sync_diskless(options):
     full_sync(options, repl_diskless_sync="yes")
 
 
+@pytest.mark.extended
 def test_full_sync_diskless_loaded_from_the_socket(options):
     full_sync(options, repl_diskless_sync="yes", repl_diskless_load="swapdb")
 
@@ -144,10 +146,12 @@ def test_a_primary_may_send_what_a_client_may_not(options):
         equal(replica.call("STRLEN", "large"), 3_000_000)
 
 
+@pytest.mark.extended
 def test_full_sync_with_aof(options):
     full_sync(options, appendonly="yes")
 
 
+@pytest.mark.extended
 def test_partial_resync_after_a_cut(options):
     for primary_binary, replica_binary in server_pairs(options):
         primary = Server(primary_binary, repl_diskless_sync_delay=0, repl_backlog_size="4mb").start()
@@ -184,6 +188,7 @@ def test_partial_resync_after_a_cut(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_chain_of_replicas(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()
@@ -253,6 +258,7 @@ def test_restart_of_a_replica_resyncs_partially(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_wait_counts_replicas(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()
@@ -364,7 +370,7 @@ def test_replica_expires_on_the_primarys_word(options):
             server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_writes_during_the_full_sync_arrive(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0).start()

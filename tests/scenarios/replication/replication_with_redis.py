@@ -20,11 +20,11 @@ from support.resp import Client, ReplyError
 from support.scenario import contains, equal, like_redis_7, version_of
 from support.wait import eventually
 
-pytestmark = pytest.mark.long_form(30, long=True, rounds=30, seed=1)
+pytestmark = pytest.mark.long_form(30, long=True, rounds=30)
 SETTINGS = {
     "long": False,  # every case with all settings and larger amounts
-    "rounds": 0,  # random mixes after the cases
-    "seed": None,  # of the first round
+    "rounds": 1,  # random mixes after the cases
+    "seed": 1,  # of the first round
 }
 
 _families = {}
@@ -85,7 +85,7 @@ def no_image_left(server):
     eventually(lambda: not glob.glob(server.path("temp-*")), 60, f"no temporary image in {server.directory}")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_full_sync_of_every_type(options):
     """At rest: what arrives is exactly what was there, consumers, delivery times and all."""
     for primary_binary, replica_binary in directions(options):
@@ -105,6 +105,7 @@ def test_full_sync_of_every_type(options):
             kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_full_sync_under_load(options):
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "no", "yes"):
@@ -125,7 +126,7 @@ def test_full_sync_under_load(options):
             kill(primary, replica)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_partial_resync_of_every_type(options):
     """The link is cut again and again in the midst of the stream, and no byte of it is lost or applied twice."""
     for primary_binary, replica_binary in directions(options):
@@ -160,6 +161,7 @@ def test_partial_resync_of_every_type(options):
         kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_large_backlog(options):
     """Almost a backlog behind (sixty megabytes in the long form), and still only what is missing goes over the line; then too far."""
     megabytes = 64 if options.long else 16
@@ -248,7 +250,7 @@ def test_chain_with_redis_in_the_middle(options):
     chained(options, (options.server, options.reference, options.server))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_siblings_follow_the_promoted_one(options):
     """The primary dies; of its two replicas one is promoted and the other goes on with the second id, whichever kind they are."""
     kinds = (options.reference, options.server)
@@ -280,6 +282,7 @@ def test_siblings_follow_the_promoted_one(options):
             kill(heir, sibling)
 
 
+@pytest.mark.extended
 def test_planned_failover(options):
     """FAILOVER changes the roles while clients write; nothing is lost, and nobody fetches the dataset again."""
     pairs = [(options.reference, options.server), (options.server, options.reference), (options.server, options.server)]
@@ -358,6 +361,7 @@ def refused(server, text, *command):
     raise AssertionError(f"{command} was taken")
 
 
+@pytest.mark.extended
 def test_output_buffer_limit_of_replicas(options):
     """A replica that stops reading is dropped at the limit, the primary's memory stays bounded, and all is well afterwards."""
     for primary_binary, replica_binary in directions(options):
@@ -389,6 +393,7 @@ def test_output_buffer_limit_of_replicas(options):
             kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_output_buffer_limit_during_the_image(options):
     """The stream that waits behind an image counts too."""
     for primary_binary, replica_binary in directions(options):
@@ -440,6 +445,7 @@ def test_slow_replica(options):
             kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_replica_leaves_in_the_middle_of_the_image(options):
     """Cut at random places of the image and killed in its midst, with the old data served until the new is whole."""
     for primary_binary, replica_binary in directions(options):
@@ -502,6 +508,7 @@ def test_primary_dies_in_the_middle_of_the_image(options):
             kill(primary, replica)
 
 
+@pytest.mark.extended
 def test_replica_stops_reading_in_the_middle_of_the_image(options):
     """The primary gives it up after repl-timeout; another replica's image is not held up for ever. Redis as primary waits without
     end for one that takes nothing of a disk-based image, so here it is only the replica."""
@@ -538,6 +545,7 @@ def test_replica_stops_reading_in_the_middle_of_the_image(options):
         no_image_left(primary)
 
 
+@pytest.mark.extended
 def test_field_expiry_and_a_redis_that_does_not_know_it(options):
     """Redis 7.0 gets such hashes without expiries, and deletes fields when their Tessera primary says so; nothing else suffers."""
     for diskless in ("no", "yes"):
@@ -599,6 +607,7 @@ def test_field_expiry_and_a_redis_that_does_not_know_it(options):
         kill(primary, between, direct, behind, target)
 
 
+@pytest.mark.extended
 def test_keys_that_run_out(options):
     """Expiry is the primary's word, before, during and after the image, also over the promotion of the replica."""
     for primary_binary, replica_binary in directions(options):
@@ -738,9 +747,9 @@ def random_round(options, seed):
     kill(*servers)
 
 
-@pytest.mark.long_only
+@pytest.mark.seeded
+@pytest.mark.release
 def test_random_mixes(options):
-    seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 31)
     for number in range(options.rounds):
-        random_round(options, seed + number)
+        random_round(options, options.seed + number)
         process.end_all()

@@ -6,6 +6,8 @@ import itertools
 import os
 import random
 
+import pytest
+
 from support.cluster import Cluster
 from support.process import Server
 from support.resp import Error, ReplyError
@@ -97,6 +99,7 @@ def check_rolling_restarts(shards, loads, stops):
     equal(full_syncs(servers), before, "full synchronisations")
 
 
+@pytest.mark.extended
 def test_a_rolling_restart_of_a_cluster(options):
     cluster = Cluster(options.server, 6, 30000, repl_diskless_sync_delay=0, enable_debug_command="yes", repl_backlog_size="32mb")
     cluster.create()
@@ -109,16 +112,19 @@ def test_a_rolling_restart_of_a_cluster(options):
     check_rolling_restarts(shards, [load_on(shard, tag, 1) for shard, tag in zip(shards, "bca")], [Server.terminate])
 
 
+@pytest.mark.extended
 def test_each_node_of_a_shard_is_killed(options):
     shard = cluster_shard(options.server, **OPTIONS)
     check_rolling_restarts([shard], [load_on(shard)], [Server.kill])
 
 
+@pytest.mark.extended
 def test_a_rolling_restart_of_a_group(options):
     group = group_shard(options.server, **OPTIONS)
     check_rolling_restarts([group], [load_on(group)], [Server.terminate, Server.kill])
 
 
+@pytest.mark.extended
 def test_a_restarted_primary_serves_replicas_that_are_behind_or_ahead_by_pings(options):
     shard = primary, behind, ahead = cluster_shard(options.server, **OPTIONS)
     before = full_syncs(shard)
@@ -175,6 +181,7 @@ def test_a_replica_continues_after_a_rewrite_and_from_a_cut_tail(options):
     equal(full_syncs(shard), before)
 
 
+@pytest.mark.extended
 def test_a_replaced_primary_continues_unless_it_is_ahead(options):
     group = group_shard(options.server, **{**OPTIONS, "cluster_node_timeout": 2000})
     for is_ahead in (False, True):

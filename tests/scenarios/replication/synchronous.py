@@ -6,6 +6,8 @@ import random
 import select
 import shutil
 
+import pytest
+
 from chaos.mix import Mix, Vocabulary
 from support import http
 from support.cluster import Cluster, node_id
@@ -58,6 +60,7 @@ def code_of(reply):
     return reply.code if isinstance(reply, Error) else reply
 
 
+@pytest.mark.extended
 def test_replies_wait_for_what_they_show(options):
     group, primary, replicas = synchronous_group(options, notify_keyspace_events="K$", node_options=lambda _: {"metrics-port": free_port()})
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
@@ -123,6 +126,7 @@ def test_replies_wait_for_what_they_show(options):
     contains(primary.log(), GIVES_UP)
 
 
+@pytest.mark.extended
 def test_every_type_hides_its_uncommitted_writes(options):
     """After each write command, DUMP of its keys either waits or shows the old value."""
     primary, replica = cluster_shard(options.server, 2, cluster_node_timeout=LONG_TIMEOUT_MS)
@@ -182,6 +186,7 @@ def test_every_type_hides_its_uncommitted_writes(options):
     assert not any(isinstance(reader.read(), Error) for reader in readers)
 
 
+@pytest.mark.extended
 def test_transactions_expiry_and_eviction_wait_too(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, enable_debug_command="yes")
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
@@ -241,8 +246,9 @@ def output_of(client):
     return frames
 
 
+@pytest.mark.extended
 def test_a_replaced_primary_shows_no_write_that_is_undone(options):
-    group, primary, (replica,) = synchronous_group(options, witnesses=1, notify_keyspace_events="KA")
+    group, primary, (replica,) = synchronous_group(options, witnesses=1, notify_keyspace_events="KA", cluster_node_timeout=2000)
     primary.call("SET", "key", "old")
     listener, cache, popper, writer = primary.client(), primary.client(protocol=3), primary.client(), primary.client()
     listener("PSUBSCRIBE", "__keyspace@0__:*")
@@ -269,8 +275,9 @@ def test_a_replaced_primary_shows_no_write_that_is_undone(options):
     equal([node.call("MGET", "key", "new") for node in (primary, replica)], [[b"old", None]] * 2)
 
 
+@pytest.mark.extended
 def test_another_replica_takes_the_place_of_a_silent_one(options):
-    group = Group(options.server, target_sync_replicas=1).start()
+    group = Group(options.server, target_sync_replicas=1, cluster_node_timeout=2000).start()
     primary, replicas = group.primary(), group.replicas()
     member = eventually(lambda: next((node for node in replicas if node.info("replication").get("in_sync") == "1"), None), 60)
     (spare,) = (node for node in replicas if node is not member)
@@ -335,6 +342,7 @@ def test_settled_keys_are_read_while_writes_are_refused(options):
         eventually(lambda: primary.info("stats")["evicted_keys"] != "0", what="eviction goes on")
 
 
+@pytest.mark.extended
 def test_uncommitted_evictions_cause_no_further_evictions(options):
     _, primary, (replica,) = synchronous_group(options, witnesses=1, cluster_node_timeout=30_000)
     with primary.client() as client:
@@ -350,8 +358,9 @@ def test_uncommitted_evictions_cause_no_further_evictions(options):
     assert primary.call("DBSIZE") > 50_000
 
 
+@pytest.mark.extended
 def test_only_an_in_sync_replica_is_elected(options):
-    group, primary, (outside, inside) = synchronous_group(options, appendonly="yes", appendfsync="always")
+    group, primary, (outside, inside) = synchronous_group(options, appendonly="yes", appendfsync="always", cluster_node_timeout=2000)
     cut_replication(outside)
     wait_for_in_sync(primary, [inside])
     primary.call("SET", "key", "acknowledged")
@@ -374,6 +383,7 @@ def test_only_an_in_sync_replica_is_elected(options):
     eventually(lambda: group.primary().call("GET", "key") == b"later", 60, ignore=(OSError, ReplyError))
 
 
+@pytest.mark.extended
 def test_a_restarted_primary_shows_only_what_is_committed(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, appendonly="yes", appendfsync="always")
     configure(group.nodes, "cluster-replica-no-failover", "yes")
@@ -391,6 +401,7 @@ def test_a_restarted_primary_shows_only_what_is_committed(options):
     eventually(lambda: primary.call("GET", "key") == b"only in the primary's AOF", 60, ignore=NOT_READY)
 
 
+@pytest.mark.extended
 def test_a_restarted_primary_asks_a_member_that_may_take_over(options):
     group, primary, (willing, unwilling) = synchronous_group(options)
     configure(group.nodes, "cluster-node-timeout", LONG_TIMEOUT_MS)
@@ -406,8 +417,9 @@ def test_a_restarted_primary_asks_a_member_that_may_take_over(options):
     eventually(lambda: "restarted with less data than this node has" in willing.log(), 60, "the primary asks the member that may stand")
 
 
+@pytest.mark.extended
 def test_a_group_is_founded_again_by_the_latest_copy(options):
-    group, primary, (stale, latest, *_) = synchronous_group(options, size=5, witnesses=2)
+    group, primary, (stale, latest, *_) = synchronous_group(options, size=5, witnesses=2, cluster_node_timeout=2000)
     primary.call("SET", "key", "deleted later")
     cut_replication(stale)
     wait_for_in_sync(primary, [latest])
@@ -417,8 +429,9 @@ def test_a_group_is_founded_again_by_the_latest_copy(options):
     equal(latest.info("keyspace"), {})
 
 
+@pytest.mark.extended
 def test_a_group_without_an_in_sync_copy_says_what_it_gives_up(options):
-    group, primary, replicas = synchronous_group(options, min_sync_replicas=0)
+    group, primary, replicas = synchronous_group(options, min_sync_replicas=0, cluster_node_timeout=2000)
     for replica in replicas:
         cut_replication(replica)
     wait_for_in_sync(primary, [])
@@ -437,8 +450,9 @@ def test_a_group_without_an_in_sync_copy_says_what_it_gives_up(options):
     contains(last.log(), GIVES_UP)
 
 
+@pytest.mark.extended
 def test_a_replica_outside_the_set_needs_force(options):
-    cluster = Cluster(options.server, repl_diskless_sync_delay=0, target_sync_replicas=-1, min_sync_replicas=0)
+    cluster = Cluster(options.server, repl_diskless_sync_delay=0, target_sync_replicas=-1, min_sync_replicas=0, node_timeout_ms=2000)
     cluster.create()
     cluster.wait_until_replicas_online()
     primary = cluster.primary_of(12539)  # of "key"
@@ -457,6 +471,7 @@ def test_a_replica_outside_the_set_needs_force(options):
     contains(other.log(), GIVES_UP)
 
 
+@pytest.mark.extended
 def test_forgetting_the_awaited_replica_gives_up_the_promise(options):
     cluster = Shards(options.server, node_timeout_ms=2000, target_sync_replicas=-1, min_sync_replicas=0)
     primary = cluster.source
@@ -473,6 +488,7 @@ def test_forgetting_the_awaited_replica_gives_up_the_promise(options):
     contains(primary.log(), f"Going on without node {replica_id} {GIVES_UP}")
 
 
+@pytest.mark.extended
 def test_it_is_refused_where_a_node_cannot_take_part(options):
     with Server(options.server).start().client() as client:
         contains(client("CONFIG", "SET", "target-sync-replicas", 1).decode(), "needs a cluster or a failover group")

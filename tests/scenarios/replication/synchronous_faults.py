@@ -26,7 +26,7 @@ from support.volume import Volume
 from support.wait import eventually
 from support.writer import Writer
 
-pytestmark = pytest.mark.long_only
+pytestmark = pytest.mark.release
 SETTINGS = {
     "rounds": 20,
     "seconds": float("inf"),  # start no round after this time
@@ -366,16 +366,20 @@ def run_rounds(options):
     assert not options.off or (totals["lost"] > 0 and totals["dirty"] > 0), "the rounds find no fault without the option"
 
 
+@pytest.mark.seeded
 @pytest.mark.long_form(15, rounds=1000, deployments=8)
 def test_nothing_is_lost(options):
     run_rounds(options)
 
 
-@pytest.mark.long_form(15, rounds=1000, deployments=8, off=True)
+@pytest.mark.long_form(15, rounds=1000, deployments=8)
 def test_asynchronous_replication_loses_writes(options):
+    options.off = True
     run_rounds(options)
 
 
-@pytest.mark.long_form(5, rounds=100, power_loss=True)
+@pytest.mark.seeded
+@pytest.mark.long_form(5, rounds=100)
 def test_power_loss(options):
+    options.power_loss = True
     run_rounds(options)

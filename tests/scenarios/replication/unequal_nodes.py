@@ -24,7 +24,7 @@ def in_cluster(options, **settings):
 
 
 def in_group(options, **settings):
-    group = Group(options.server, witnesses=1, databases=32, **settings)
+    group = Group(options.server, witnesses=1, databases=32, cluster_node_timeout=2000, **settings)
     group.start()
     group.wait_until_settled()
     primary, (replica,) = group.primary(), group.replicas()
@@ -53,6 +53,7 @@ def read(server, key):
     return eventually(lambda: [server.call("GET", key)], 60, ignore=NOT_READY)[0]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shard", [in_cluster, in_group])
 def test_a_replica_that_lacks_a_database_is_not_elected(options, shard):
     primary, replica = shard(options, appendonly="yes", cluster_replica_validity_factor=0)
@@ -70,6 +71,7 @@ def test_a_replica_that_lacks_a_database_is_not_elected(options, shard):
     equal(read(primary.start(), "b"), b"late")
 
 
+@pytest.mark.extended
 def test_a_stopped_replica_still_beats_an_older_snapshot(options):
     primary, replica = in_group(options, save="3600 1")
     eventually(lambda: primary.info("cluster")["nodes_with_other_options"] == "1", 10, "the nodes compare their databases")
@@ -81,6 +83,7 @@ def test_a_stopped_replica_still_beats_an_older_snapshot(options):
     equal(read(primary_of([replica]), "b"), b"replicated")
 
 
+@pytest.mark.extended
 def test_a_replica_with_corrected_options_is_elected_again(options):
     primary, replica = in_group(options, appendonly="yes")
     send(primary, [("SELECT", 20), ("SET", "b", "high"), ("SELECT", 0), ("SET", "b", "missed")])

@@ -140,9 +140,10 @@ def test_a_takeover_applies_paused_writes(options):
     check(replica)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["kill", "stop"])
 def test_an_election_waits_for_paused_writes(options, fault):
-    servers = group_shard(options.server)
+    servers = group_shard(options.server, cluster_node_timeout=2000)
     primary = primary_of(servers)
     replicas = [server for server in servers if server is not primary]
     write_during_pause(primary, *replicas)

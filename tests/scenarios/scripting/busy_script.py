@@ -47,8 +47,8 @@ def kill_script(server, script):
     assert isinstance(reply, Error) and b"Script killed by user" in reply, reply
 
 
+@pytest.mark.release
 @pytest.mark.long_form(2, seconds=60)
-@pytest.mark.extended
 def test_a_slow_script_is_no_dead_node(options):
     """Nor is it on a replica. Nobody suspects them, and the clients of the others notice nothing."""
     cluster = built(options, busy_reply_threshold=500)
@@ -77,7 +77,7 @@ def test_a_slow_script_is_no_dead_node(options):
     cluster.wait_until_agreed()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_who_cannot_be_ended_gives_way(options):
     """A script has written and keeps running. Its node stops responding, the replica takes over, and no client gets a success."""
     cluster = built(options, node_timeout_ms=1000, busy_reply_threshold=300, cluster_stuck_script_timeout=500)

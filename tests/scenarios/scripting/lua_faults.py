@@ -47,7 +47,7 @@ def test_long_brackets(options):
         fails(client, "return [" + "=" * 100_000, "invalid long string delimiter")
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(1)
 def test_a_delimiter_of_two_gigabytes(options):
     """The same fault at the size at which the lexer's counter overflows."""

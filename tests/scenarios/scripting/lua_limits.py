@@ -37,6 +37,7 @@ def keys_are_kept(client, megabytes):
     equal(client("DBSIZE"), megabytes * 10 + 1)
 
 
+@pytest.mark.extended
 def test_endless_recursion_is_an_error(options):
     recursions = [
         "local function f(s) return (s:gsub('.', f)) end return f('a')",
@@ -78,6 +79,7 @@ def test_the_arguments_of_resume_overflow_a_coroutine(options):
         assert b"stack overflow" in reply or b"too many arguments to resume" in reply, reply
 
 
+@pytest.mark.extended
 def test_encoding_a_large_value_evicts_nothing(options):
     for _, client in each_engine(options, maxmemory="100mb", maxmemory_policy="allkeys-lru"):
         store_keys(client, 20)
@@ -102,7 +104,7 @@ def test_memory_held_by_a_function_evicts_nothing(options):
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the function's memory is released")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_the_memory_limit_covers_every_library(options):
     references = BLOCK + "local t = {} for i = 1, 900 do t[i] = base end "
     for server, client in each_engine(options, maxmemory="64mb"):
@@ -126,7 +128,7 @@ def test_the_memory_limit_covers_every_library(options):
         eventually(lambda: script_memory(client) < 8 * MB, 30, "the scripts' memory is released")
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(1)
 def test_a_huge_string_is_encoded_or_refused(options):
     """Without maxmemory. Six times the string's length does not fit into 32 bits."""
@@ -136,6 +138,7 @@ def test_a_huge_string_is_encoded_or_refused(options):
             is_error(reply, NO_MEMORY)
 
 
+@pytest.mark.extended
 def test_garbage_is_collected_before_a_refusal(options):
     live = BLOCK + "local live = {} for i = 1, 36 do live[i] = block(i) end "
     for _, client in each_engine(options, maxmemory="64mb"):
@@ -176,6 +179,7 @@ def test_operations_at_the_memory_limit_fail_cleanly(options):
             is_error(reply, NO_MEMORY)
 
 
+@pytest.mark.extended
 def test_scripts_fit_inside_the_container(options):
     """Scripts and functions of both engines together, with no maxmemory."""
     group = MemoryGroup(256 * MB)

@@ -15,7 +15,7 @@ from support.resp import Client
 from support.scenario import equal
 from support.wait import eventually
 
-pytestmark = pytest.mark.long_form(10, rounds=200, seed=7)
+pytestmark = pytest.mark.long_form(10, rounds=200)
 SETTINGS = {
     "rounds": 4,  # how often the plug is pulled
     "seed": 1,
@@ -56,6 +56,7 @@ class Stepper(threading.Thread):
             pass
 
 
+@pytest.mark.seeded
 def test_pulled_plug(options):
     chance = random.Random(options.seed)
     server = Server(options.server, appendonly="yes", appendfsync="always").start()

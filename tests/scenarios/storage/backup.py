@@ -50,6 +50,7 @@ def strings_in(options, path):
     return held
 
 
+@pytest.mark.extended
 def test_everything_survives_from_server_to_cluster_to_group(options):
     server = new_server(options)
     fill_with_everything(server)
@@ -88,6 +89,7 @@ def test_everything_survives_from_server_to_cluster_to_group(options):
     equal(restored.call("TS.RANGE", "{t}sum", "-", "+"), [[0, b"5"]])
 
 
+@pytest.mark.extended
 def test_values_longer_than_one_argument(options):
     server, chance = new_server(options), random.Random(1)
     items = [chance.randbytes(1000) for _ in range(1200)]
@@ -250,6 +252,7 @@ class Mover(Background):
             self.moves += 1
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(2, backups=1000)
 def test_every_key_once_while_a_slot_keeps_moving(options):
     cluster = new_cluster(options.server)
@@ -290,6 +293,7 @@ def test_files_of_redis_and_valkey(options):
             equal(server.call("HPEXPIRETIME", "fields", "FIELDS", 1, "a"), [FAR_MS])
 
 
+@pytest.mark.extended
 def test_bad_files_and_targets_change_nothing(options):
     server = new_server(options)
     fill_bytes(server, 200)
@@ -341,6 +345,7 @@ def test_bad_files_and_targets_change_nothing(options):
     restore(options, path, evicting, exit_code=1, says="has evicted keys")
 
 
+@pytest.mark.extended
 def test_an_interrupted_backup_is_never_restored(options):
     server, series, single = new_server(options), new_path(), new_path()
     fill_slot(server, "b", 100)
@@ -398,6 +403,7 @@ def test_a_function_that_does_not_load_costs_no_keys(options):
         equal(server.call("KEYS", "*"), keys)
 
 
+@pytest.mark.extended
 def test_through_a_primary_that_was_replaced(options):
     cluster = Shards(options.server, node_timeout_ms=2000, appendonly="no", enable_debug_command="yes")
     old, successor = cluster.source, cluster.add_replica(cluster.source)
@@ -409,6 +415,7 @@ def test_through_a_primary_that_was_replaced(options):
     equal(strings_in(options, backup(options, old)), {b"{b}new": b"1"})
 
 
+@pytest.mark.extended
 def test_a_shard_is_down(options):
     cluster, path = new_cluster(options.server), new_path()
     cluster.target.kill()
@@ -425,6 +432,7 @@ def test_a_full_disk(options):
     equal(os.listdir(volume.path), [])
 
 
+@pytest.mark.extended
 def test_users_passwords_and_tls(options):
     authority, tls_port = Authority(), free_port()
     server = new_server(options, tls_port=tls_port, **authority.server_options())

@@ -67,7 +67,7 @@ def test_a_filter_restores_only_its_keys(options):
     restore(options, path, server, "--match", "other", says="Restored 1 key ")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_an_encrypted_backup_leaves_no_plain_data(options, monkeypatch):
     use_local_remote(monkeypatch)
     source, target, store, secret = new_server(options), new_server(options), new_path(), os.urandom(1 << 20)

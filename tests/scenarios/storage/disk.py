@@ -13,7 +13,7 @@ from support.scenario import Skip, contains, equal
 from support.wait import eventually
 from support.writer import PipelineWriter, check
 
-pytestmark = pytest.mark.long_form(10, loops=60, seed=7)
+pytestmark = pytest.mark.long_form(10, loops=60)
 SETTINGS = {
     "loops": 6,
     "seed": 1,
@@ -42,6 +42,8 @@ def filled(binary, megabytes, **options):
     return server
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_kill_9_in_the_middle_of_disk_work(options):
     chance = random.Random(options.seed)
     for policy in ("always", "everysec", "no"):
@@ -61,6 +63,8 @@ def test_kill_9_in_the_middle_of_disk_work(options):
         server.kill()
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_policies_change_under_pipelines(options):
     """No reply is left behind the gate, whatever is switched meanwhile; SIGTERM loses nothing."""
     chance = random.Random(options.seed)
@@ -136,6 +140,7 @@ def test_what_was_flushed_does_not_come_back(options):
     server.kill()
 
 
+@pytest.mark.extended
 def test_sigterm_while_loading_saves_nothing(options):
     server = filled(options.server, 100, save="3600 1")
     server.call("SAVE")
@@ -157,7 +162,7 @@ def test_sigterm_while_loading_saves_nothing(options):
     assert seen, "the server was never seen loading"
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_large_values(options):
     server = Server(options.server, appendonly="yes", auto_aof_rewrite_percentage=0).start()
     value = os.urandom(1 << 20) * options.megabytes
@@ -199,6 +204,7 @@ def test_failed_save_and_misconf(options):
     equal([name for name in os.listdir(server.directory) if name.startswith("temp-")], [])
 
 
+@pytest.mark.extended
 def test_full_disk(options):
     directory = temporary_directory()
     mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", directory], capture_output=True)

@@ -16,7 +16,7 @@ from support.volume import Volume
 from support.wait import eventually
 from support.writer import PipelineWriter
 
-pytestmark = pytest.mark.long_form(20, rounds=30, damages=300, seed=7)
+pytestmark = pytest.mark.long_form(20, rounds=30, damages=300)
 SETTINGS = {
     "rounds": 3,  # of each kind of fault
     "damages": 25,  # damaged files that a server is started on
@@ -124,14 +124,18 @@ def on_full_volume(options, kind, policy, **more):
     equal(server.terminate(), 0)
 
 
+@pytest.mark.seeded
 def test_full_tmpfs(options):
     on_full_volume(options, "tmpfs", "everysec")
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_full_ext4_in_a_cluster(options):
     on_full_volume(options, "ext4", "always", cluster_enabled="yes")
 
 
+@pytest.mark.extended
 def test_full_disks_of_a_whole_cluster(options):
     """An epoch changes, which must be on disk before it is told: all go on serving and agree about it."""
     volume = Volume("tmpfs", 64)
@@ -156,6 +160,7 @@ def test_full_disks_of_a_whole_cluster(options):
     equal(sorted(server.call("SET", tag, "1") for server, tag in zip(servers, ("{b}", "{c}", "{a}"))), [b"OK"] * 3)
 
 
+@pytest.mark.extended
 def test_sync_fails(options):
     """An ext4 in a sparse file on a full tmpfs takes writes into memory and fails when it must store them."""
     backing = Volume("tmpfs", 16)
@@ -259,6 +264,7 @@ def test_file_system_gives_up(options):
     server.kill()
 
 
+@pytest.mark.extended
 def test_volume_disappears(options):
     volume = Volume("tmpfs", 32)
     server = server_on(options, volume.path, appendonly="yes", appendfsync="always", save="1 1").start()
@@ -304,6 +310,7 @@ def test_volume_disappears(options):
         eventually(lambda: client("GET", "k") == b"1", 60)
 
 
+@pytest.mark.extended
 def test_nodes_that_cannot_save_their_epochs_go_on(options):
     """They keep announcing what they have saved."""
     servers = [Server(options.server, cluster_enabled="yes", cluster_node_timeout=1000).start() for _ in range(3)]
@@ -356,6 +363,7 @@ def test_a_demoted_primary_that_cannot_save_feeds_no_replica(options):
         contains(client("PSYNC", "?", -1), b"NOMASTERLINK")
 
 
+@pytest.mark.extended
 def test_a_promotion_waits_for_the_disk(options):
     """It is decided, and not to be forgotten. Until the disk has it, the replica keeps what it is to reign with."""
     cluster = {"cluster_enabled": "yes", "cluster_node_timeout": 2000, "repl_diskless_sync_delay": 0}
@@ -388,6 +396,8 @@ def damaged(chance, contents):
     return contents[:at] + bytes([contents[at] ^ mask]) + contents[at + 1 :], f"byte {at} of {len(contents)} xor {mask}"
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_damaged_files(options):
     """Each start is right, a beginning, or an error with the file and the place."""
     chance = random.Random(options.seed)

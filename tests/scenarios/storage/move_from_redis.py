@@ -42,6 +42,7 @@ def counter_at(port):
     return counter
 
 
+@pytest.mark.extended
 def test_a_single_server(options):
     start, switch = recipe("copy", "A single server")
     old = Server(options.reference, repl_diskless_sync_delay=0).start()
@@ -82,7 +83,7 @@ def test_a_single_server(options):
     equal(old.call("FCALL", "g", 0), 2, "a function that was there and back")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cluster(options):
     replace, leave = recipe("copy", "A cluster, a node at a time")
     old = Cluster(options.reference, 4, 15000, repl_diskless_sync_delay=0)

@@ -73,6 +73,7 @@ def holds(server, expected, valkey, view=Held.propagated):
         equal(server.call("XLEN", "released"), 6, "what was sent twice is there once")
 
 
+@pytest.mark.release
 def test_files(options):
     for log, preamble in (("no", "no"), ("yes", "yes"), ("yes", "no")):
         old = Server(options.reference, save="900 1", appendonly=log, aof_use_rdb_preamble=preamble).start()
@@ -97,6 +98,7 @@ def test_files(options):
         new.kill()
 
 
+@pytest.mark.release
 def test_replication(options):
     for diskless in ("no", "yes"):
         old = Server(options.reference, repl_diskless_sync=diskless, repl_diskless_sync_delay=0).start()

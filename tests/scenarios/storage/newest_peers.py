@@ -108,6 +108,7 @@ def files_of(server):
     return {path: open(path, "rb").read() for path in paths if path != server.log_path}
 
 
+@pytest.mark.extended
 def test_files_load_as_snapshot_and_as_aof_base(options):
     for what, image in readable():
         server = Server(options.server, rdbcompression="lz4")

@@ -75,6 +75,7 @@ def moved(server, binary, **options):
     return Server(binary, directory=directory, **options)
 
 
+@pytest.mark.extended
 def test_rdb(options):
     for writer, reader in both_ways(options):
         for compression in ("yes", "no"):
@@ -124,7 +125,7 @@ SMALL_PACKED = {
 }  # fmt: skip
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_every_type_in_an_rdb(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
@@ -162,6 +163,7 @@ def test_every_type_in_an_aof(options):
             second.kill()
 
 
+@pytest.mark.extended
 def test_function_libraries_are_handed_on(options):
     """From an RDB of the reference through a server of ours, its AOF and a replica, and back."""
     call = "redis.register_function{function_name='f', callback=function() return 17 end, flags={'no-writes'}}"
@@ -189,7 +191,7 @@ def test_function_libraries_are_handed_on(options):
     last.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_every_type_dumped_and_restored(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
@@ -210,7 +212,7 @@ def test_every_type_dumped_and_restored(options):
             second.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_aof(options):
     for writer, reader in both_ways(options):
         for preamble in ("yes", "no"):
@@ -240,6 +242,7 @@ def test_aof(options):
             second.kill()
 
 
+@pytest.mark.extended
 def test_aof_cut_at_a_moment(options):
     """aof-timestamp-enabled: redis-check-aof takes back what came later than a time, and everybody loads the file."""
     for writer, reader in both_ways(options):

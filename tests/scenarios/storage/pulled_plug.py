@@ -9,7 +9,7 @@ from support.process import Server, run
 from support.wait import eventually
 from support.writer import PipelineWriter
 
-pytestmark = pytest.mark.long_form(10, loops=100, seed=7)
+pytestmark = pytest.mark.long_form(10, loops=100)
 SETTINGS = {"loops": 10, "writers": 4, "pipeline": 16, "seed": 1}
 
 KEYS = 200
@@ -51,6 +51,8 @@ def plug_loop(options, **server_options):
     run(["redis-check-aof", server.path("appendonlydir", "appendonly.aof.manifest")])
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_appendfsync_always(options):
     plug_loop(options)
 

@@ -6,6 +6,8 @@ import random
 import shutil
 import subprocess
 
+import pytest
+
 from support.backups import LIBRARY, backup, new_cluster, new_path, new_server, restore, send
 from support.cluster import node_id
 from support.cluster_tool import tool
@@ -40,6 +42,7 @@ def count_keys(servers):
     return sum(server.call("DBSIZE") for server in servers)
 
 
+@pytest.mark.extended
 def test_a_spare_is_not_a_shard(options):
     source = new_server(options)
     send(source, [("FUNCTION", "LOAD", LIBRARY), ("FT.CREATE", "books", "SCHEMA", "title", "TEXT")])
@@ -83,6 +86,7 @@ def test_keys_that_are_moving_to_a_node_without_slots(options):
     restore(options, path, source, "--overwrite", says="Restored 2 keys")
 
 
+@pytest.mark.extended
 def test_one_shard_cannot_take_the_data(options):
     source = new_server(options)
     send(source, [("SET", f"key:{i}", i) for i in range(100)])
@@ -105,6 +109,7 @@ def test_one_shard_cannot_take_the_data(options):
         refused_by_shard("NOPERM", "--user", "tool", password="secret")
 
 
+@pytest.mark.extended
 def test_a_synchronous_replica_has_just_stopped(options):
     """The primary does not know that yet, so it would execute FLUSHALL and then fail to commit it."""
     path = backup(options, precious(new_server(options)))
@@ -138,6 +143,7 @@ def test_rights_that_cover_only_a_part(options):
     equal(target.call("FUNCTION", "LIST"), [])
 
 
+@pytest.mark.extended
 def test_memory_for_keys_and_indexes(options):
     source = new_server(options)
     source.call("DEBUG", "POPULATE", 100_000, "k", 2)

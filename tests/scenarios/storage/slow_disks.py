@@ -23,7 +23,7 @@ from support.volume import Volume
 from support.wait import eventually
 from support.writer import PipelineWriter, check
 
-pytestmark = pytest.mark.long_form(10, rounds=150, seed=7)
+pytestmark = pytest.mark.long_form(10, rounds=150)
 SETTINGS = {"rounds": 6, "seed": 1}  # of the power losses
 
 NOT_READY = (OSError, ReplyError)
@@ -53,6 +53,7 @@ def persistence_is_idle(server):
     return info["aof_rewrite_in_progress"] == info["aof_rewrite_scheduled"] == info["rdb_bgsave_in_progress"] == "0"
 
 
+@pytest.mark.threads
 @pytest.mark.parametrize("call", HANGS)
 def test_only_writers_wait_for_a_hung_disk(options, disks, call):
     appendfsync, delays = HANGS[call]
@@ -73,6 +74,7 @@ def test_only_writers_wait_for_a_hung_disk(options, disks, call):
     equal(server.start().call("GET", "waiting"), b"new")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("call", HANGS)
 def test_writers_get_an_error_if_the_disk_stays_hung(options, disks, call):
     appendfsync, delays = HANGS[call]
@@ -122,6 +124,7 @@ def shard_of_cluster(binary, cluster_node_timeout, **settings):
     return [primary, cluster.add_replica(primary)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "shard, call",
     [
@@ -165,6 +168,7 @@ def test_roles_stay_if_all_disks_are_slow(options, disks):
     equal([is_primary(server) for server in servers], [server is primary for server in servers])
 
 
+@pytest.mark.threads
 def test_saves_and_rewrites_do_not_stop_clients(options, disks):
     server = standalone(options, disks, save="3600 1")
     server.call("SET", "k", 0)
@@ -204,6 +208,7 @@ def test_save_gets_an_error_if_the_disk_stays_hung(options, disks, tmp_path):
     equal(server.start().call("GET", "k"), b"2")
 
 
+@pytest.mark.threads
 def test_writes_during_a_rewrite_that_never_ends_survive(options, disks):
     server = standalone(options, disks)
     server.call("SET", "before", 1)
@@ -214,6 +219,7 @@ def test_writes_during_a_rewrite_that_never_ends_survive(options, disks):
     equal(server.start().call("MGET", "before", "during"), [b"1", b"1"])
 
 
+@pytest.mark.seeded
 @pytest.mark.extended
 @pytest.mark.parametrize("appendfsync", ["always", "everysec"])
 def test_power_fails_during_a_rewrite_on_a_slow_disk(options, disks, appendfsync):
@@ -292,6 +298,7 @@ def test_slots_move_from_and_to_a_slow_disk(options, disks, slow_end, kind):
     eventually(lambda: {owner_seen_by(server) for server in cluster.servers} == {node_id(cluster.target)}, 60)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("call", HANGS)
 def test_a_server_with_a_hung_disk_can_be_stopped(options, disks, call):
     appendfsync, delays = HANGS[call]

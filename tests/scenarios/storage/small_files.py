@@ -40,6 +40,7 @@ def is_saved(server):
     return server.info("cluster")["shared_settings_unsaved"] == "0"
 
 
+@pytest.mark.threads
 @pytest.mark.parametrize("command, path", [(("CONFIG", "REWRITE"), "config_file"), (("ACL", "SAVE"), "aclfile")], ids=["config", "acl"])
 def test_only_its_client_waits_for_a_file(options, command, path):
     disks, paths = SlowDisks(), files()
@@ -81,6 +82,7 @@ def test_a_hung_disk_does_not_keep_the_process_from_exiting(options):
     equal(server.wait(), 0)
 
 
+@pytest.mark.extended
 def test_a_minority_of_sick_nodes_does_not_stop_a_change(options):
     disks = SlowDisks()
     cluster = ProxiedShards(options.server, prefix=disks.prefix, appendonly="no", node_timeout_ms=600_000)
@@ -136,6 +138,7 @@ def test_a_minority_of_sick_nodes_does_not_stop_a_change(options):
         eventually(lambda: logs_in(server, "frozen") and is_saved(server))
 
 
+@pytest.mark.extended
 def test_a_change_waits_for_the_disks_of_a_majority(options):
     disks = SlowDisks()
     cluster = ProxiedShards(options.server, prefix=disks.prefix, appendonly="no", node_timeout_ms=600_000)
@@ -156,6 +159,7 @@ def test_a_change_waits_for_the_disks_of_a_majority(options):
     contains(client("ACL", "DELUSER", "shop"), b"cannot save the shared settings: the disk does not respond")
 
 
+@pytest.mark.threads
 def test_a_declared_shape_is_saved_before_the_reply(options):
     disks = SlowDisks()
     cluster = ShapedCluster(options.server, 1, 0, prefix=disks.prefix, appendonly="no", cluster_node_timeout=600_000)

@@ -13,7 +13,7 @@ from support.resp import parse_info
 from support.scenario import equal
 from support.wait import eventually
 
-pytestmark = pytest.mark.sanitized
+pytestmark = [pytest.mark.extended, pytest.mark.sanitized]
 MB = 2**20
 
 
@@ -91,6 +91,7 @@ def changes(number):
             ]
 
 
+@pytest.mark.threads
 @pytest.mark.parametrize("form", ["plain", "compressed", "on disk"])
 def test_a_save_shows_its_first_moment(options, form):
     more = {} if form == "plain" else {"value_compression": "yes", "value_compression_stress": "yes"}
@@ -105,6 +106,7 @@ def test_a_save_shows_its_first_moment(options, form):
     equal(digest_of_file(options, server), digest)
 
 
+@pytest.mark.threads
 @pytest.mark.parametrize("command", ["FLUSHALL", "BGSAVE CANCEL", "SHUTDOWN NOSAVE"])
 def test_a_save_can_end_while_its_thread_works(options, command):
     server = new_server(options).start()

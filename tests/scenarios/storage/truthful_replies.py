@@ -80,6 +80,7 @@ def test_a_held_reply_still_waits_for_the_disk(options, change):
     equal(server.start().call("GET", "held"), b"1")
 
 
+@pytest.mark.extended
 def test_a_held_reply_fails_if_the_disk_stays_hung(options):
     disks = SlowDisks()
     for _, writer in [change_during_a_write(options, disks, change) for change in CHANGES]:

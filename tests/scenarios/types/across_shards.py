@@ -108,6 +108,7 @@ class Asker(Background):
                         self.complete.add(position)
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(5, moves=100)
 def test_every_query_is_complete_or_fails(options):
     cluster = Shards(options.server, node_timeout_ms=60_000, search_timeout=0, appendonly="no", save="")
@@ -326,6 +327,7 @@ def records(server):
     return [name for name in server.call("FT._VERSIONS", "", "no digest")[::2] if not name.startswith(b"\0")]
 
 
+@pytest.mark.extended
 def test_dropped_indexes_are_forgotten_when_all_nodes_know(options):
     cluster = Shards(options.server, node_timeout_ms=60_000, appendonly="no", save="")
     first, second, third = cluster.servers
@@ -388,8 +390,9 @@ def test_a_node_that_refuses_writes_takes_definitions(options):
     contains(ask(replica, "FT._APPLY", "w5:wordsb", 2, 1, "KEEP"), b"READONLY")
 
 
+@pytest.mark.extended
 def test_definitions_in_a_failover_group(options):
-    with Group(options.server, appendonly="yes") as group:
+    with Group(options.server, appendonly="yes", cluster_node_timeout=2000) as group:
         old = group.primary()
         for command in ("FT.CREATE i SCHEMA n NUMERIC", "FT.CREATE gone SCHEMA n NUMERIC", "FT.DROPINDEX gone", "FT.DICTADD words a"):
             old.call(*command.split())

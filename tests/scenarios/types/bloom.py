@@ -73,6 +73,7 @@ def test_formats_are_those_of_redis(options):
         equal(client("DUMP", "loaded"), client("DUMP", "bf"))
 
 
+@pytest.mark.extended
 def test_false_positives_stay_within_the_rate(options):
     items, probes = 20_000, 60_000
     with Server(options.server).start().client(timeout_s=120) as client:
@@ -135,6 +136,7 @@ def resident_megabytes(server, field):
         return next(int(line.split()[1]) for line in status if line.startswith(field)) / 1024
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(2, megabytes=1024)
 def test_a_large_filter_is_saved_and_loaded_without_a_second_copy(options):
     server = Server(options.server, enable_debug_command="yes").start()

@@ -13,7 +13,7 @@ from support.process import Server, run
 from support.scenario import contains, program_from
 from support.shards import Shards
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.release
 SETTINGS = {
     "type": None,  # only the programs with this name
 }

@@ -69,6 +69,7 @@ def test_every_write_command_has_a_template(options):
     equal(sorted(writes - {name for sample in SAMPLES for name in sample.TEMPLATES}), [])
 
 
+@pytest.mark.extended
 def test_commands_on_keys_of_any_type(options):
     server = Server(options.server, **DEBUG).start()
     fill(options, server)
@@ -119,6 +120,7 @@ def test_files_hold_the_same(options):
             contains(run([options.server, "--check-rdb", server.path("dump.rdb")]), "RDB looks OK")
 
 
+@pytest.mark.extended
 def test_a_snapshot_ignores_later_changes(options):
     server = Server(options.server, **DEBUG).start()
     fill(options, server)
@@ -132,6 +134,7 @@ def test_a_snapshot_ignores_later_changes(options):
     equal(digest(server.start()), expected)
 
 
+@pytest.mark.extended
 def test_replicas_hold_the_same_while_memory_is_compacted(options):
     primary = Server(options.server, compaction_stress="yes", value_compression="yes", value_compression_stress="yes", **DEBUG).start()
     fill(options, primary)
@@ -162,6 +165,7 @@ def test_a_replica_without_the_type_cannot_follow(options):
     eventually(lambda: link_is_up(replica) and replica.call("GET", "plain") == b"1", 60, "it follows again")
 
 
+@pytest.mark.extended
 def test_both_kinds_of_slot_migration(options):
     shards = Shards(options.server, **DEBUG)
     replica = shards.add_replica(shards.target)

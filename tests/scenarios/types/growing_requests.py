@@ -12,7 +12,7 @@ from support.process import Server
 from support.resp import Error, to_bytes
 from support.scenario import contains, equal
 
-pytestmark = [pytest.mark.extended, pytest.mark.long_form(20, seed=7, rounds=20000)]
+pytestmark = [pytest.mark.extended, pytest.mark.long_form(20, rounds=20000)]
 SETTINGS = {
     "seed": 1,
     "rounds": 250,  # requests in each case
@@ -223,6 +223,8 @@ def send(client, command, other=None):
     return Error(reply[1 : reply.index(b"\r")]) if reply.startswith(b"-") else None
 
 
+@pytest.mark.release
+@pytest.mark.seeded
 def test_reads(options):
     def send_one(client, other, requests):
         command = requests.mutated(requests.read())
@@ -231,6 +233,7 @@ def test_reads(options):
     run(options, "allkeys-lru", send_one)
 
 
+@pytest.mark.release
 def test_a_search_on_a_worker_evicts_no_key(options):
     server = Server(options.server, maxmemory_policy="allkeys-lru", search_workers=1).start()
     client, other = server.client(), server.client()
@@ -261,6 +264,8 @@ def test_the_rows_of_a_refused_query_evict_no_key(options):
         contains(reply, b"too much memory")
 
 
+@pytest.mark.release
+@pytest.mark.seeded
 def test_writes(options):
     def send_one(client, _, requests):
         source, command = requests.write()

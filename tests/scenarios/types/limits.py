@@ -45,6 +45,7 @@ def fill_texts(client):
     client.pipeline([("HSET", f"doc:{n}", "t", " ".join(f"w{n}x{word}" for word in range(15))) for n in range(10_000)])
 
 
+@pytest.mark.extended
 def test_cursors_share_a_limit_and_end_with_their_index(options):
     _, client = start(options, maxmemory_policy="allkeys-lru")
     fill_hashes(client)
@@ -87,6 +88,7 @@ def test_buffers_of_readers_evict_nothing(options):
     refused(client("SET", "large", "v" * (8 * MB)), "OOM")
 
 
+@pytest.mark.extended
 def test_a_query_has_one_budget(options):
     server, client = start(options, maxmemory="32mb")
     client.ok("FT.CREATE", "j", "ON", "JSON", "SCHEMA", "$.n", "AS", "n", "NUMERIC")
@@ -137,6 +139,7 @@ def test_a_layout_is_refused_before_it_is_built(options):
     assert peak_bytes(server) - before < 16 * MB, peak_bytes(server) - before
 
 
+@pytest.mark.extended
 def test_results_of_other_shards_count(options):
     shards = Shards(options.server, maxmemory_policy="allkeys-lru", search_timeout=0)
     shards.source.call("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
@@ -167,6 +170,7 @@ def test_results_of_other_shards_count(options):
         assert client(*query).startswith(b"ERR The query " + TOO_MUCH.encode()), query
 
 
+@pytest.mark.extended
 def test_a_scan_pauses_at_maxmemory(options):
     server, client = start(options, enable_debug_command="yes")
     fill_texts(client)
@@ -232,7 +236,7 @@ def test_documents_that_are_too_expensive_count_as_failures(options):
     assert peak_bytes(server) < 150 * MB, peak_bytes(server)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_work_that_cannot_pause_is_limited(options):
     _, client = start(options)
     client.ok("CMS.INITBYDIM", "deep", 1, 1_000_000)

@@ -3,6 +3,8 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from support.process import Server
 from support.scenario import equal
 
@@ -13,6 +15,7 @@ def check(client, command, expected):
     equal(client("EVAL", "return redis.call(unpack(ARGV))", 0, *command), expected)
 
 
+@pytest.mark.threads
 def test_a_large_document(options):
     client = Server(options.server).start().client()
     items = [{"n": n, "text": "x" * 5000} for n in range(1000)]
@@ -30,6 +33,7 @@ def test_a_large_document(options):
     equal(client("JSON.DEL", "d", "$..text"), 1000)
 
 
+@pytest.mark.extended
 def test_long_and_many_series(options):
     client = Server(options.server).start().client()
     client("EVAL", "for i = 1, 40000 do redis.call('TS.ADD', 'long', i, i) end", 0)
@@ -43,6 +47,7 @@ def test_long_and_many_series(options):
     check(client, ["TS.MRANGE", "-", "+", "FILTER", "a=b", "GROUPBY", "a", "REDUCE", "sum"], [[b"a=b", [], [[1, b"5000"]]]])
 
 
+@pytest.mark.extended
 def test_a_query_by_label_shows_one_moment(options):
     server = Server(options.server).start()
     writer, count = server.client(), 10000
@@ -70,6 +75,7 @@ def test_a_query_by_label_shows_one_moment(options):
     equal(len({(values.get(key), values.get(b"other" + key)) for key in keys}), 1)
 
 
+@pytest.mark.threads
 def test_many_items_and_words(options):
     client = Server(options.server).start().client()
     for command in (

@@ -198,6 +198,7 @@ def test_eviction(options):
     assert documents == [keys] and keys > 100, (keys, documents)
 
 
+@pytest.mark.extended
 def test_long_work_leaves_room_for_others(options):
     server = Server(options.server, search_timeout=0).start()
     client, other = server.client(timeout_s=120), server.client()
@@ -230,6 +231,7 @@ def count_iterations(client, *command):
     return reply, int(parse_info(after)["eventloop_cycles"]) - int(parse_info(before)["eventloop_cycles"])
 
 
+@pytest.mark.extended
 def test_every_long_step_is_sliced(options):
     """Each command has one step of 20 ms or more on a fast machine, and little other work."""
     _, client = start(
@@ -347,7 +349,7 @@ def test_restarts(options):
 
 def test_replicas(options):
     primary, client = start(options, "STOPWORDS 1 small SCHEMA t TEXT", repl_diskless_sync_delay=0)
-    early, late = Server(options.server).start(), Server(options.server).start()
+    early, late = (Server(options.server, search_timeout=0).start() for _ in range(2))
     late.call("FT.CREATE", "own", "SCHEMA", "t", "TEXT")
     early.call("REPLICAOF", primary.host, primary.port)
     wait_until_caught_up(primary, early)

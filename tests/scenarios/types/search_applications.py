@@ -36,6 +36,7 @@ def node(program):
     return ["node", f"{folder}/{program}"]
 
 
+@pytest.mark.release
 def test_redisvl_semantic_cache(options):
     across_restart(options, python("semantic_cache.py"), "no")
 
@@ -44,6 +45,7 @@ def test_redis_om(options):
     across_restart(options, python("object_mapper.py"), "yes")
 
 
+@pytest.mark.release
 def test_langchain_vector_store(options):
     across_restart(options, node("langchain.js"), "yes")
 

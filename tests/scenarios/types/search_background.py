@@ -52,6 +52,8 @@ def counting(query):
     return ("FT.SEARCH", "i", query, "LIMIT", 0, 0)
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 @pytest.mark.parametrize("workers", (0, 2))
 def test_results_and_limits_do_not_depend_on_workers(options, workers):
     server, client = start(options, f"t TEXT n NUMERIC {hnsw(WIDE)}")
@@ -83,6 +85,8 @@ def test_results_and_limits_do_not_depend_on_workers(options, workers):
     contains(client(*nearest(0, 1, WIDE, among="hay " * 20)), b"too much memory")
 
 
+@pytest.mark.threads
+@pytest.mark.extended
 def test_queries_beside_writes(options):
     """Each transaction moves a document to another key, so every query must count the same."""
     server, client = start(options, f"n NUMERIC t TEXT {hnsw(WIDE)}", search_workers=2)
@@ -155,6 +159,7 @@ def rewrite_aof(server):
     eventually(lambda: int(server.info("persistence")["aof_rewrite_in_progress"]) == 0)
 
 
+@pytest.mark.threads
 def test_stored_graphs(options):
     def answers(server, neighbours=10):
         with server.client(timeout_s=120) as client:
@@ -244,6 +249,7 @@ def test_cursors_compute_rows_as_they_are_read(options):
     equal(metric(server, "global_total"), 0)
 
 
+@pytest.mark.extended
 def test_cursors_and_deep_limits_over_shards(options):
     shards = Shards(options.server, search_timeout=0)
     client = shards.servers[0].client(timeout_s=120)

@@ -116,6 +116,7 @@ def test_answers_like_one_server(options):
     eventually(lambda: [server.call("DBSIZE") for server in cluster.servers] == [0] * 4, 30, "the documents are deleted")
 
 
+@pytest.mark.extended
 def test_definitions_reach_every_node(options):
     cluster = Shards(options.server, node_timeout_ms=2000, appendonly="yes", cluster_require_full_coverage="no")
     first, second, third = cluster.servers
@@ -158,6 +159,7 @@ def test_definitions_reach_every_node(options):
     eventually(lambda: ask(replica, *"FT.SEARCH late * LIMIT 0 0".split()) == [60], 60, "the new primary answers")
 
 
+@pytest.mark.extended
 def test_synonyms_travel_without_the_definition(options):
     cluster = Shards(options.server, appendonly="yes", search_timeout=0)
     first, second, third = cluster.servers
@@ -418,6 +420,7 @@ def check_random_query(rng, client, documents):
         equal(sorted((int(row[3]), row[1]) for row in reply[1:]), found, query)
 
 
+@pytest.mark.extended
 @pytest.mark.long_form(3, moves=300)
 def test_random_queries_while_slots_move(options):
     cluster, rng, tags, documents = Shards(options.server, search_timeout=0), random.Random(4), ["a", "b", "c"], {}

@@ -11,7 +11,7 @@ from support.search_model import check_random_query, create_command, random_writ
 from support.shards import SLOT, Shards, ended_migration
 from support.slots import key_slot
 
-pytestmark = pytest.mark.long_form(3, seed=7, rounds=20000)
+pytestmark = pytest.mark.long_form(3, rounds=20000)
 SETTINGS = {"seed": 1, "rounds": 400}
 
 
@@ -31,14 +31,19 @@ def on_one_server(options, on):
     assert sum(count > 0 for count in matches) > options.rounds / 2
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_hashes(options):
     on_one_server(options, "HASH")
 
 
+@pytest.mark.seeded
 def test_json_documents(options):
     on_one_server(options, "JSON")
 
 
+@pytest.mark.extended
+@pytest.mark.seeded
 def test_across_migrations(options):
     chance, documents = random.Random(options.seed), {}
     moving = [f"{{b}}{i}" for i in range(40)]

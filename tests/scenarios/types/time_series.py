@@ -72,7 +72,7 @@ def test_replies(options):
         contains(client("TS.RANGE", "t", "-", "+", "AGGREGATION", "sum", 1, "EMPTY").decode(), "too many buckets")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_samples_and_rules_agree_with_a_model(options):
     chance = random.Random(1)
     with connect(options) as client:
