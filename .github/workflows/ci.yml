@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -21,9 +22,6 @@ jobs:
 
   test:
     needs: checks
-    strategy:
-      matrix:
-        command: [tests/run, .ci/run] # only the first uses the build of `conf/cluster up`
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
@@ -34,4 +32,5 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: ${{ matrix.command }}
+      - run: echo 28 >/proc/sys/vm/mmap_rnd_bits # with more, the ThreadSanitizer of GCC 12 cannot start
+      - run: .ci/run

@@ -13,6 +13,23 @@ defaults:
     shell: bash
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: debian:bookworm
+      options: --privileged --init # as in ci.yml
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the tests build earlier releases
+      - run: git config --global --add safe.directory "$PWD"
+      - run: tests/release
+
   package:
     strategy:
       matrix:
@@ -38,7 +55,7 @@ jobs:
           path: build/release/*.deb
 
   image:
-    needs: package
+    needs: [ci, test, package] # this is the first job that publishes
     strategy:
       matrix:
         architecture: [amd64, arm64]
