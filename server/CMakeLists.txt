@@ -62,14 +62,14 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS tools/*.cc)
 list(FILTER sources EXCLUDE REGEX "/tools/(main|cli/command_line)\\.cc$")
 target_sources(server_tools PRIVATE ${sources})
 target_link_libraries(server_tools PUBLIC server_parts)
-# The tools spend their time in the other libraries, so the first build does not optimise them.
-if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1" OR TESSERA_SANITIZE STREQUAL thread)
+# The tools spend their time in the other libraries, so only the release optimises them.
+if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1" OR TESSERA_SANITIZE)
   target_compile_options(server_tools PRIVATE -O0)
 endif()
-# Clang inlines as much at -O1 as at -O2. Inlining less saves a sixth of its time, in libraries that simple requests hardly use.
+# Simple requests hardly use these libraries.
 if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O1" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   set_property(TARGET tessera_cluster server_config server_cluster server_metrics server_types server_search server_search_engine
-               APPEND PROPERTY COMPILE_OPTIONS "SHELL:-mllvm -inline-threshold=15" "SHELL:-mllvm -inlinehint-threshold=40")
+               APPEND PROPERTY COMPILE_OPTIONS ${little_inlining})
 endif()
 add_library(server_command_line tools/main.cc tools/cli/command_line.cc)
 target_link_libraries(server_command_line PRIVATE server_tools CLI11::CLI11)

@@ -1,7 +1,7 @@
 # The tests that are written in C++. pytest finds those in Python (pytest.ini).
 # tests/run selects them by their labels:
 #   unit      tests/run runs it in the preset quick, and CI repeats it in the preset asan
-#   sample    only tests/run runs it: a few of the simulator's seeds
+#   sample    tests/run runs it, but it is too slow for the preset asan
 #   slow      CI runs it in the preset quick: the unit tests whose name begins with SLOW_, which are slow or measure time
 #   seeds     CI runs it in the preset quick: the simulator's seeds
 #   fuzz      CI runs it in the preset asan
@@ -67,7 +67,7 @@ if(TESSERA_SANITIZE STREQUAL thread)
   endforeach()
   set_target_properties(threads_tests PROPERTIES UNITY_BUILD_MODE GROUP)
   target_link_libraries(threads_tests PRIVATE server_parts GTest::gtest GTest::gtest_main)
-  add_test(NAME threads COMMAND threads_tests)
+  add_test(NAME threads COMMAND threads_tests --gtest_filter=-AofLog.SLOW_*)  # those take minutes, on one thread
   set_tests_properties(threads PROPERTIES LABELS threads)
 endif()
 
@@ -96,7 +96,7 @@ list(REMOVE_ITEM unit_programs processor_tests)  # it has options of its own
 share_precompiled_headers("${unit_programs}" <filesystem> <gtest/gtest.h>)
 set_tests_properties(sim/slow store/slow PROPERTIES COST 500)
 add_test(NAME sim_sample COMMAND sim --shape any --seed 1 --seeds 140 --keep-going)
-set_tests_properties(sim_sample PROPERTIES LABELS sample COST 1000)
+set_tests_properties(sim sim_sample PROPERTIES LABELS sample COST 1000)
 # Every rare branch must be reached, for which some hundreds of runs are needed.
 add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 800 --keep-going --require-branches)
 add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-going)
@@ -116,7 +116,7 @@ set_tests_properties(sim_lives sim_groups sim_all_voters sim_zones sim_shapes si
 # Fuzz targets with the seeded driver (fuzz/fuzz.h). One line each.
 add_custom_target(fuzzers)
 add_library(fuzz_driver OBJECT fuzz/driver.cc)
-target_link_libraries(fuzz_driver PRIVATE server_base)
+target_link_libraries(fuzz_driver PUBLIC server_base)
 function(tessera_fuzz name rounds)
   add_executable(fuzz_${name} fuzz/${name}_fuzz.cc)
   target_link_libraries(fuzz_${name} PRIVATE fuzz_driver ${ARGN})

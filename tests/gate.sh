@@ -14,13 +14,11 @@ command -v kubectl >/dev/null || expect_skips 'no kubectl'
 [ -n "${TESSERA_SAMPLES:-}" ] || expect_skips TESSERA_SAMPLES
 [ ! -d "$shared/search-answers" ] || export TESSERA_SEARCH_ANSWERS=${TESSERA_SEARCH_ANSWERS:-$shared/search-answers}
 [ -n "${TESSERA_SEARCH_ANSWERS:-}" ] || expect_skips TESSERA_SEARCH_ANSWERS
+[ -x "$shared/lab/mkbase" ] || expect_skips 'containers cannot run|has no compose|podman-compose|lintian|NO MEMORY LIMITS|needs root'
 
 # Sets up podman and a base image with the scripts in lab/. Without them, the tests use the machine's own Docker or podman.
 prepare_containers() {
-  if [ ! -x "$shared/lab/mkbase" ]; then
-    expect_skips 'containers cannot run|has no compose|podman-compose|lintian|NO MEMORY LIMITS|needs root'
-    return
-  fi
+  [ -x "$shared/lab/mkbase" ] || return 0
   conf/install-packages containers
   # shellcheck source=/dev/null
   . "$shared/lab/lab-env"

@@ -2,6 +2,7 @@
 add_compile_options(-fsanitize=${TESSERA_SANITIZE} -fno-sanitize-recover=all)
 add_link_options(-fsanitize=${TESSERA_SANITIZE})
 add_compile_definitions(XXH_NO_INLINE_HINTS)  # with little optimisation, GCC cannot inline what xxHash forces it to
+add_compile_options(-fvisibility-inlines-hidden)  # or a test's unoptimised copies would replace those of the shared libraries
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # With sanitizers, GCC warns falsely of uninitialised variables. The release build keeps that warning.
@@ -10,9 +11,14 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   return()
 endif()
 
+add_compile_options(${little_inlining})
 # The sources test GCC's macros, which Clang 19 lacks.
 if(TESSERA_SANITIZE MATCHES address)
   add_compile_definitions(__SANITIZE_ADDRESS__=1)
+  # GCC makes neither check by default. Both cost time, and the first reads the bad address to which a test of crashes jumps.
+  add_compile_options(-fno-sanitize=function -fsanitize-address-use-after-return=never)
+  # These checks stand before nearly every access, and their messages take long to compile. A violation ends the process with SIGILL.
+  add_compile_options(-fsanitize-trap=null,alignment,pointer-overflow,object-size)
 elseif(TESSERA_SANITIZE MATCHES thread)
   add_compile_definitions(__SANITIZE_THREAD__=1)
 endif()

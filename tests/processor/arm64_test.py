@@ -18,7 +18,7 @@ from support.process import Server, temporary_directory
 from support.scenario import ROOT, contains, equal
 from support.tutorial import walk
 
-pytestmark = [pytest.mark.heavy("builds"), pytest.mark.long_form(30, whole=True)]
+pytestmark = [pytest.mark.heavy("memory"), pytest.mark.long_form(30, whole=True)]
 SETTINGS = {
     "built": None,  # use this arm64 build as it is (default: bring build/arm64 up to date)
     "whole": False,  # with -O2, the slow unit tests, and the resharding of the tutorial

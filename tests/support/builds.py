@@ -25,8 +25,8 @@ def build(preset, *programs, source=ROOT, definitions=()):
     """Builds the programs, which are paths in the build directory, and returns the whole path of the first."""
     folder = os.path.join(source, "build", preset)
     with _one_at_a_time():
-        run(["cmake", "-S", source, "--preset", preset, "-Wno-dev", *definitions])
-        jobs = int(run([f"{ROOT}/conf/jobs", 1500]))  # earlier releases do not limit their jobs
+        run(["cmake", "-S", source, "--preset", preset, "-DTESSERA_WERROR=OFF", "-Wno-dev", *definitions])
+        jobs = int(run([f"{ROOT}/conf/jobs", 1600]))  # earlier releases do not limit their jobs
         command = ["cmake", "--build", folder, "-j", jobs, "--target", *map(os.path.basename, programs)]
         run([*LOW_PRIORITY, f"{ROOT}/conf/with-jemalloc", *command], timeout_s=7200)
     return os.path.join(folder, programs[0])
@@ -42,4 +42,4 @@ def build_release(version):
         run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, source])
         run(["git", "-C", source, "checkout", "--quiet", commit])
     optimisation = [] if version == list(RELEASES)[-1] else [NO_OPTIMISATION]
-    return build("quick", "server/tessera-server", source=source, definitions=["-DTESSERA_WERROR=OFF", *optimisation])
+    return build("quick", "server/tessera-server", source=source, definitions=optimisation)

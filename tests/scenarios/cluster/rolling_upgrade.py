@@ -14,7 +14,7 @@ from support.wait import eventually
 SETTINGS = {"previous": None}  # its server; without one, it is built from Git
 
 
-@pytest.mark.heavy("builds")
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(4)
 @pytest.mark.parametrize("first", ["replicas", "primaries"])
 @pytest.mark.parametrize("version", RELEASES)
@@ -55,7 +55,7 @@ def options_for_downgrade(version):
     return dict(re.findall(r"[Aa]dd `([a-z-]+) (\w+)`", steps))
 
 
-@pytest.mark.heavy("builds")
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(2)
 @pytest.mark.parametrize("version", RELEASES)
 def test_rolling_downgrade(options, version):

@@ -101,7 +101,7 @@ def test_loses_each_zone_and_no_write(options):
     writer.end()
 
 
-@pytest.mark.heavy("builds")
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(2)
 def test_a_rolling_upgrade_spreads_the_voters(options):
     cluster = ShapedCluster(

@@ -107,7 +107,7 @@ def test_jobs_follow_the_memory_and_the_limits_of_a_container(tmp_path, availabl
 
 @pytest.mark.extended
 def test_a_build_keeps_to_the_jobs_and_ignores_warnings(tmp_path):
-    environment = ["env", "-C", ROOT, "-u", "TESSERA_WERROR", "TESSERA_CORES=16", "TESSERA_MEMORY_MB=3000"]
+    environment = ["env", "-C", ROOT, "-u", "TESSERA_WERROR", "TESSERA_CORES=16", "TESSERA_MEMORY_MB=4000"]
     run([*environment, "cmake", "--preset", "release", "-B", tmp_path], timeout_s=600)
     contains((tmp_path / "CMakeFiles/rules.ninja").read_text(), "pool machine\n  depth = 2\n")
     steps = (tmp_path / "build.ninja").read_text()

@@ -11,7 +11,7 @@ from support.resp import Client
 from support.scenario import ROOT, equal
 from support.wait import eventually
 
-pytestmark = [pytest.mark.containers, pytest.mark.heavy("builds")]
+pytestmark = [pytest.mark.containers, pytest.mark.heavy("memory")]
 
 # nproc, Ninja and GCC count the cores with these two calls.
 SIXTEEN_CORES = """

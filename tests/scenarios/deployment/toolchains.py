@@ -11,7 +11,7 @@ from support.builds import LOW_PRIORITY, NO_OPTIMISATION
 from support.process import temporary_directory
 from support.scenario import ROOT, Skip
 
-pytestmark = [pytest.mark.heavy("builds"), pytest.mark.long_form(20, whole=True)]
+pytestmark = [pytest.mark.heavy("memory"), pytest.mark.long_form(20, whole=True)]
 SETTINGS = {
     "root": None,  # a root of Debian 13 to keep between runs (default: a temporary one)
     "mirror": "http://deb.debian.org/debian",  # for debootstrap

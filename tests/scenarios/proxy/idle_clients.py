@@ -98,7 +98,7 @@ def test_a_transaction_keeps_the_sessions_that_hold_its_locks(options):
     equal((halted.go_on(), halted.client("MGET", *halted.keys)), (b"OK", [b"1"] * 3))
 
 
-@pytest.mark.heavy("builds")
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(1)
 def test_a_session_that_has_written_to_an_older_node_stays(options):
     cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=120_000)

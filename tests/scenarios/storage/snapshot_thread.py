@@ -13,7 +13,7 @@ from support.resp import parse_info
 from support.scenario import equal
 from support.wait import eventually
 
-pytestmark = [pytest.mark.extended, pytest.mark.sanitized]
+pytestmark = pytest.mark.extended
 MB = 2**20
 
 
@@ -59,6 +59,7 @@ def test_the_main_thread_does_the_smaller_part(options, kind, value_bytes):
     assert main_thread_cpu_us(server) - main_us < (process_cpu_us(server) - all_us) / 2
 
 
+@pytest.mark.sanitized
 def test_writes_to_a_huge_string_copy_only_their_pages(options):
     server = new_server(options).start()
     client = server.client()
@@ -91,6 +92,7 @@ def changes(number):
             ]
 
 
+@pytest.mark.sanitized
 @pytest.mark.threads
 @pytest.mark.parametrize("form", ["plain", "compressed", "on disk"])
 def test_a_save_shows_its_first_moment(options, form):
@@ -106,6 +108,7 @@ def test_a_save_shows_its_first_moment(options, form):
     equal(digest_of_file(options, server), digest)
 
 
+@pytest.mark.sanitized
 @pytest.mark.threads
 @pytest.mark.parametrize("command", ["FLUSHALL", "BGSAVE CANCEL", "SHUTDOWN NOSAVE"])
 def test_a_save_can_end_while_its_thread_works(options, command):
