@@ -92,6 +92,8 @@ else()
 endif()
 list(SUBLIST ascending 0 ${index} lower_libraries)
 list(SUBLIST ascending ${index} -1 upper_libraries)
+set_property(TARGET ${upper_libraries} APPEND PROPERTY COMPILE_OPTIONS ${cheaper_sanitizing})  # tests/sanitizers.cmake
+target_compile_options(server_tools PRIVATE ${cheaper_sanitizing})
 share_precompiled_headers("${lower_libraries};scripting_lua51;scripting_luajit;server_search_engine")
 share_precompiled_headers("${upper_libraries}" ${upper_headers})
 
@@ -99,6 +101,7 @@ add_executable(tessera-server main.cc)
 if(NOT BUILD_SHARED_LIBS)  # a header that is compiled for a shared library does not suit a program
   list(GET upper_libraries 0 owner)
   target_precompile_headers(tessera-server REUSE_FROM ${owner})
+  target_compile_options(tessera-server PRIVATE ${cheaper_sanitizing})
 endif()
 # The linker keeps the first copy that it sees of each inline function and template. The tools are less optimised than the server,
 # so all of the server's libraries are named before them. Left to itself, CMake would put a library after those that use it.

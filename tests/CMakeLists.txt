@@ -1,9 +1,8 @@
 # The tests that are written in C++. pytest finds those in Python (pytest.ini).
 # tests/run selects them by their labels:
 #   unit      tests/run runs it in the preset quick, and CI repeats it in the preset asan
-#   sample    tests/run runs it, but it is too slow for the preset asan
 #   slow      CI runs it in the preset quick: the unit tests whose name begins with SLOW_, which are slow or measure time
-#   seeds     CI runs it in the preset quick: the simulator's seeds
+#   seeds     CI runs it in the preset quick: the simulator's tests and seeds
 #   fuzz      CI runs it in the preset asan
 #   threads   CI runs it in the preset tsan
 #   compiles  CI runs it before the tests that depend on time
@@ -11,7 +10,7 @@
 # COST says which tests start first.
 
 # The tests' own code takes longer to compile than to run.
-add_compile_options(-O0)
+add_compile_options(-O0 ${cheaper_sanitizing})
 # Each unit instantiates the same templates again, so the units are as large as about 1 GB of memory allows.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 36)
 
@@ -21,12 +20,12 @@ set_tests_properties(lint PROPERTIES LABELS lint COST 1000 TIMEOUT 1800)
 # One test program per folder of sources; it has one CTest entry, and another for its slow tests.
 add_custom_target(unit_tests)
 function(tessera_test name)
-  cmake_parse_arguments(T "" "" "LIBS" ${ARGN})
+  cmake_parse_arguments(T "" TARGET LIBS TARGET unit_tests ${ARGN})  # the last TARGET counts
   file(GLOB sources CONFIGURE_DEPENDS ${name}/*_test.cc)
   if(sources)
     add_executable(${name}_tests ${sources})
     target_link_libraries(${name}_tests PRIVATE ${T_LIBS} GTest::gtest GTest::gtest_main)
-    add_dependencies(unit_tests ${name}_tests)
+    add_dependencies(${T_TARGET} ${name}_tests)
     set(unit_programs ${unit_programs} ${name}_tests PARENT_SCOPE)
     add_test(NAME ${name} COMMAND ${name}_tests --gtest_filter=-*.SLOW_*)
     set_tests_properties(${name} PROPERTIES LABELS unit)
@@ -90,13 +89,12 @@ if(NOT TESSERA_SANITIZE)
   target_compile_options(sim PRIVATE -O1)
 endif()
 target_link_libraries(sim PRIVATE tessera_sim ${TESSERA_ALLOCATOR_LIBRARY})
-add_dependencies(unit_tests sim)
-tessera_test(sim LIBS tessera_sim)
+add_custom_target(simulator DEPENDS sim)
+tessera_test(sim TARGET simulator LIBS tessera_sim)
 list(REMOVE_ITEM unit_programs processor_tests)  # it has options of its own
 share_precompiled_headers("${unit_programs}" <filesystem> <gtest/gtest.h>)
-set_tests_properties(sim/slow store/slow PROPERTIES COST 500)
-add_test(NAME sim_sample COMMAND sim --shape any --seed 1 --seeds 140 --keep-going)
-set_tests_properties(sim sim_sample PROPERTIES LABELS sample COST 1000)
+set_tests_properties(store/slow PROPERTIES COST 500)
+set_tests_properties(sim sim/slow PROPERTIES LABELS seeds COST 500)
 # Every rare branch must be reached, for which some hundreds of runs are needed.
 add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 800 --keep-going --require-branches)
 add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-going)
