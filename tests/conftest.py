@@ -1,6 +1,7 @@
 """Connects pytest to tests/support: the fixture `options`, the markers of pytest.ini, and the clean-up after each test."""
 
 import ast
+import gc
 import json
 import os
 import random
@@ -100,6 +101,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Func
         config.option.inventory.write_text(json.dumps(markers, default=str))
 
 
+def pytest_collection_finish() -> None:
+    gc.freeze()  # otherwise the garbage collector keeps scanning all test modules
+
+
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Function]) -> list[str]:
     """Lists the long forms with their cost. A marker of a whole file counts once."""
     if not config.option.long:
@@ -129,7 +134,7 @@ def options(request: pytest.FixtureRequest, reference: str) -> types.SimpleNames
                 value = max(int(value * given.scale), min(value, settings[name] or 1))  # never less than the short form
             settings[name] = value
         if "seed" in settings and "seed" not in _changed_settings(request.config):
-            settings["seed"] = random.randrange(10**9)
+            settings["seed"] = random.SystemRandom().randrange(10**9)
             print(f"to repeat this run, add --set=seed={settings['seed']}")
     return types.SimpleNamespace(server=resolve(given.server), reference=reference, **settings | _changed_settings(request.config))
 
@@ -137,6 +142,7 @@ def options(request: pytest.FixtureRequest, reference: str) -> types.SimpleNames
 @pytest.fixture(autouse=True)
 def _clean_up() -> Iterator[None]:
     environment = dict(os.environ)
+    random.seed(1)  # for draws that need no generator of their own
     # A test that kills servers itself would not notice one that a sanitizer has stopped. So the reports go to files.
     reports = Path(process.temporary_directory())
     for sanitizer in ("ASAN", "UBSAN", "TSAN"):

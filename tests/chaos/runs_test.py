@@ -15,7 +15,7 @@ from support.scenario import ROOT, Skip
 
 SETTINGS = {
     "seed": 1,  # of the first run of a long form
-    "rounds": 15,  # events in each run of a long form
+    "rounds": 3,  # events in each run of a long form, and under ThreadSanitizer
     "seconds": None,  # no run begins after this time
 }
 BRIEF_EVENTS = " ".join(name for name in EVENTS if not name.startswith("lasting-"))
@@ -68,14 +68,6 @@ def test_run_with_full_memory(options, role):
     check(run(options, f"--full {role} {FULL_RUNS[role]}"))
 
 
-@pytest.mark.extended
-@pytest.mark.threads
-def test_short_run_with_all_threads(options, monkeypatch):
-    """The short form of test_run_under_thread_sanitizer."""
-    monkeypatch.setenv("TESSERA_TEST_PATIENCE_S", "600")
-    check(run(options, f"--seed 2 --shape standalone --set io_threads=8 compacts=1 offloads=1 --events {BRIEF_EVENTS} --rounds 3"))
-
-
 @pytest.mark.seeded
 @pytest.mark.long_only
 @pytest.mark.long_form(10, rounds=100)
@@ -105,10 +97,10 @@ def test_many_events_with_all_voters(options):
     check(run(options, f"--shape all-voters --seed {options.seed} --rounds {options.rounds}"))
 
 
-@pytest.mark.long_only
+@pytest.mark.heavy("memory")
 @pytest.mark.long_form(30, rounds=len(EVENTS))
 @pytest.mark.parametrize("name", ["cluster", "standalone"])
-@pytest.mark.parametrize("offloads", [0, 1])
+@pytest.mark.parametrize("offloads", [pytest.param(0, marks=pytest.mark.long_only), 1])
 def test_run_under_thread_sanitizer(options, monkeypatch, name, offloads):
     if name == "cluster":
         # Under this sanitizer, one write of 15 MB can take longer than the usual node timeout of these runs.
@@ -121,7 +113,7 @@ def test_run_under_thread_sanitizer(options, monkeypatch, name, offloads):
 
 @pytest.mark.seeded
 @pytest.mark.long_only
-@pytest.mark.long_form(60, seconds=3600)
+@pytest.mark.long_form(60, seconds=3600, rounds=15)
 def test_an_hour_of_seeds(options):
     """It goes on after a failure."""
     deadline, failed = time.monotonic() + options.seconds, []

@@ -5,6 +5,8 @@ and ACL LOG. First every command against every category, then random rules and r
 import random
 import re
 
+import pytest
+
 from compat.pair import Pair
 from support.resp import Error
 
@@ -183,6 +185,7 @@ class Tester:
             raise Difference(f"ACL LOG\n    here:      {notes[0]}\n    reference: {notes[1]}")
 
 
+@pytest.mark.extended
 def test_rules(options):
     tester = Tester(Pair(options.server, options.reference, {"enable-debug-command": "yes"}))
     failures = 0

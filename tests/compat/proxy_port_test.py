@@ -178,6 +178,7 @@ def draw_arguments(chance, arguments, keys):
     return words
 
 
+@pytest.mark.extended
 @pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=300)
 def test_every_command_of_the_table(options):

@@ -26,7 +26,7 @@ def test_a_few_rounds(options):
     compare(options, 100, cluster=False)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 def test_with_every_value_compressed(options, monkeypatch):
@@ -34,7 +34,7 @@ def test_with_every_value_compressed(options, monkeypatch):
     compare(options, options.rounds // 10, cluster=False)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 def test_with_every_value_on_disk(options, monkeypatch):
@@ -52,7 +52,7 @@ def test_with_every_command_offloaded(options, monkeypatch, form):
     compare(options, options.rounds // 40, cluster=form == "OFFLOAD")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.long_form(10, rounds=12_000)
 @pytest.mark.parametrize("cluster", [False, True])

@@ -85,6 +85,7 @@ def idle_keys(client, names):
     return {name for name, seconds in zip(names, times) if (seconds or 0) >= IDLE_S}
 
 
+@pytest.mark.extended
 @pytest.mark.seeded
 @pytest.mark.long_form(15, items=100_000, scripts=40)
 def test_random_loops(options):

@@ -92,6 +92,7 @@ def report(servers, number, lines, found):
         print(f"  {name:9} {str(reply)[:1500]}", flush=True)
 
 
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.against("redis-7.2")
 @pytest.mark.long_form(3, programs=100_000)

@@ -456,6 +456,7 @@ def test_stories(options, stories, cluster):
     assert not any(differences), "\n".join(filter(None, differences))
 
 
+@pytest.mark.extended
 @pytest.mark.seeded
 @pytest.mark.long_form(15, rounds=1000)
 def test_random_stories(options):

@@ -5,10 +5,10 @@ import pytest
 from support.builds import build
 from support.process import run
 
-# The store manages its memory itself, and its tests need only a small part of the build. So each release checks it.
+# Each release checks the programs that need only a small part of the build. The others would add a whole server with ASan.
 PROGRAMS = [
-    pytest.param("store", marks=pytest.mark.heavy("memory")),
-    *(pytest.param(name, marks=pytest.mark.long_only) for name in ("protocol", "persistence", "transactions", "server", "sim")),
+    *(pytest.param(name, marks=pytest.mark.heavy("memory")) for name in ("store", "protocol", "persistence")),
+    *(pytest.param(name, marks=pytest.mark.long_only) for name in ("transactions", "server", "sim")),
 ]
 
 

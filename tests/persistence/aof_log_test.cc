@@ -280,7 +280,7 @@ TEST(AofLog, SLOW_GoesOnAfterAFailureOfAnyOperation) {
 }
 
 // A failure that leaves unsure which manifest is in force, and a crash some time later.
-TEST(AofLog, LoadsAfterACrashThatFollowsAFailure) {
+TEST(AofLog, SLOW_LoadsAfterACrashThatFollowsAFailure) {
   std::mt19937 random(21);
   for (int round = 0; round < 1500; ++round) {
     MemoryFileSystem disk;

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from support.scenario import ROOT
+
 pytestmark = pytest.mark.long_only
 SETTINGS = {"seed": 1, "seeds": None}
 SEEDS_FOR_ALL_BRANCHES = 10_000  # fewer new seeds may miss a rare branch
@@ -17,7 +19,9 @@ def mode(name, arguments, minutes, **settings):
 
 
 def beside_the_server(options, program):
-    return Path(options.server).parents[1] / "tests" / program
+    """An installed server has no tests beside it, so the release build supplies them."""
+    beside = Path(options.server).parents[1] / "tests" / program
+    return beside if beside.exists() else Path(ROOT) / "build/release/tests" / program
 
 
 # A run with 1,000 nodes needs 7.5 GB of memory.

@@ -73,16 +73,17 @@ class Hosts:
     def addresses(self):
         """Of the next life; with a network its hosts have them then."""
         self.life += 1
+        unique = random.SystemRandom()  # tests that run side by side need different networks
         if self.network:
             if self.life % 3 != 2:
-                self.network.subnet = f"10.{random.randrange(50, 250)}.{random.randrange(1, 250)}"
+                self.network.subnet = f"10.{unique.randrange(50, 250)}.{unique.randrange(1, 250)}"
                 numbers = random.sample(range(1, 100), len(self.network.hosts))
             else:
                 numbers = [int(host.address.rpartition(".")[2]) for host in self.network.hosts]
                 numbers = numbers[1:] + numbers[:1]
             self.network.renumber(numbers)
             return [host.place.address for host in self.hosts]
-        block = random.randrange(1, 255)
+        block = unique.randrange(1, 255)
         return [f"127.{20 + self.life % 100}.{block}.{host.number}" for host in self.hosts]
 
     def start(self, addresses):

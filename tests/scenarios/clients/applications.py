@@ -74,6 +74,7 @@ def restarting(options):
     return server, restart
 
 
+@pytest.mark.release
 def test_celery(options):
     server, restart = restarting(options)
     play([DEBIANS_PYTHON, "-B", "celery_jobs.py"], restart, REDIS_PORT=str(server.port))
@@ -84,6 +85,7 @@ def test_redis_py(options):
     python("scripts_of_redis_py.py", [server.port], restart)
 
 
+@pytest.mark.release
 def test_sidekiq(options):
     server, restart = restarting(options)
     play(["ruby", "sidekiq_jobs.rb"], restart, REDIS_PORT=str(server.port))
@@ -142,6 +144,7 @@ def test_clients_with_tls(options):
         program("tls_clients." + ("py" if program == python else "js"), arguments, change_roles)
 
 
+@pytest.mark.release
 def test_redlock(options):
     servers = [Server(options.server).start() for _ in range(3)]
     node("redlock.js", [server.port for server in servers], servers[0].kill)
@@ -152,6 +155,7 @@ def test_rate_limiter_flexible(options):
     node("rate-limiter.js", [server.port], restart)
 
 
+@pytest.mark.release
 def test_ioredis(options):
     server, restart = restarting(options)
     node("scripts_of_ioredis.js", [server.port], restart)

@@ -230,7 +230,7 @@ def hoarder(server, *command):
     return client
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_output_buffers_are_bounded(options):
     for binary in both(options):
         hard = ["normal", "4mb", "0", "0", "pubsub", "4mb", "0", "0", "replica", "4mb", "0", "0"]

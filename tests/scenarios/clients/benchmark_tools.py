@@ -76,7 +76,7 @@ def skip_without_types(server):
         raise Skip("the server does not have all types yet")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_redis_benchmark_default_list(options):
     titles = [*TITLES, "XADD"] if version_of("redis-benchmark") >= (7, 2) else TITLES
     for extra in (["-n", 1000], ["-n", 10_000, "-P", 16, "-r", 500], ["-n", 1000, "-3", "-d", 300, "-c", 7]):

@@ -138,7 +138,7 @@ def check_route(replica, request, touched):
     assert b"CROSSSLOT" in reply or all(b"MOVED %d " % slot in reply for slot in slots), (request, reply)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.long_form(5, requests=200)
 def test_every_command_touches_only_checked_keys(options):

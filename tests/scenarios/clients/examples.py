@@ -30,6 +30,7 @@ def check(name, port, expected):
         equal(run(command), expected, f"{name}, {attempt}")
 
 
+@pytest.mark.release
 def test_with_a_cluster(options):
     port, proxy_port = free_ports_in_a_row(6), free_ports_in_a_row(6)
     with local_nodes(options, "--port", port, "--proxy-port", proxy_port):
@@ -39,6 +40,7 @@ def test_with_a_cluster(options):
         check("search.py", port, "1 found: example:product:0 is the red kettle\n")
 
 
+@pytest.mark.release
 def test_with_a_failover_group(options):
     port, sentinel_port, primary_port = (free_ports_in_a_row(3) for _ in range(3))
     with local_nodes(options, "--group", "--port", port, "--sentinel-port", sentinel_port, "--primary-port", primary_port):

@@ -288,7 +288,7 @@ def test_requests_behind_a_long_flush_are_done_though_the_client_has_ended(optio
     equal(server.call("GET", "after"), b"1")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_all_requests_before_the_first_reply_is_read(options):
     """Many libraries write their whole pipeline first. More replies wait than the server prepares at once."""
     server = Server(options.server).start()

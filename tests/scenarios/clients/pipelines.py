@@ -155,11 +155,13 @@ def test_of_a_user_who_may_not_read_all(options: argparse.Namespace) -> None:
     compare(options, "ACL SETUSER some on nopass +@all ~key:[1-9]* ~expired:*", "AUTH some any")
 
 
+@pytest.mark.extended
 def test_of_a_client_that_gets_pushes(options: argparse.Namespace) -> None:
     compare(options, "HELLO 3", "CLIENT TRACKING ON")
     compare(options, "HELLO 3", "CONFIG SET notify-keyspace-events Emx", "MULTI", "PSUBSCRIBE *", "EXEC")
 
 
+@pytest.mark.extended
 def test_with_logs_of_large_commands(options: argparse.Namespace) -> None:
     for request, reply in ((30_000, 19_000), (27, -1), (-1, 100)):
         compare(options, commandlog_request_larger_than=request, commandlog_reply_larger_than=reply)

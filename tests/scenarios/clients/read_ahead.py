@@ -5,6 +5,8 @@ import random
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import pytest
+
 from support.process import Server
 from support.resp import Client, encode
 from support.scenario import contains, equal
@@ -35,6 +37,7 @@ def known_clients(server: Server, count: int) -> list[Client]:
     return clients
 
 
+@pytest.mark.extended
 def test_each_gets_its_own_replies(options: argparse.Namespace) -> None:
     """Pipelines of many lengths and values of many sizes, cut anywhere."""
     draw = random.Random(1)

@@ -134,6 +134,7 @@ def test_the_nodes_of_a_full_cluster_reach_each_other(options):
     eventually(lambda: third("GET", "{b}moved") == b"1", 60)
 
 
+@pytest.mark.release
 def test_a_full_cluster_with_tls_and_passwords_keeps_its_declared_shape(options):
     authority = Authority()
     context = authority.client(authority.issue("client"))
@@ -145,6 +146,7 @@ def test_a_full_cluster_with_tls_and_passwords_keeps_its_declared_shape(options)
     assert any(is_linked(holder) for holder in holders)
 
 
+@pytest.mark.release
 def test_a_full_group_fails_over(options):
     with Group(options.server, requirepass="secret", cluster_node_timeout=4000) as group:
         primary = group.primary()

@@ -75,6 +75,7 @@ def test_only_the_listed_groups_are_used_for_the_key_exchange(options):
     connect("prime256v1")
 
 
+@pytest.mark.extended
 def test_a_client_gets_the_certificate_that_it_supports(options):
     authority = Authority()
     server, port = tls_server(options, authority, tls_auth_clients="no")
@@ -99,6 +100,7 @@ def test_a_replica_checks_the_name_of_its_primary(options):
     eventually(lambda: replica.info("replication")["master_link_status"] == "up")
 
 
+@pytest.mark.extended
 def test_a_protected_bus_accepts_only_the_expected_name(options):
     authority, bus_port = Authority(), free_port()
     server, port = tls_server(options, authority, tls_cluster="yes", tls_expected_peer_name="node", tls_protocols="TLSv1.2")

@@ -130,7 +130,7 @@ def test_random_bytes(options):
     compare(options, inputs)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_before_authentication(options):
     password = "right"
     requests = [
@@ -260,7 +260,7 @@ def seen(server):
     return nodes, info_of(server)["cluster_current_epoch"], info_of(server)["cluster_state"]
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_strangers_on_the_bus_are_not_heard(options):
     told = {}
     for binary in (options.server, options.reference):

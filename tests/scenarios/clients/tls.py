@@ -288,7 +288,7 @@ def steps_of_the_manual():
     return [re.findall(r"^ {7}(CONFIG .*)$", step, re.M) for step in steps]
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_running_cluster_changes_to_tls(options):
     authority = Authority()
     cluster = cluster_of_six(options.server)
@@ -320,7 +320,7 @@ def test_a_running_cluster_changes_to_tls(options):
     contains(cluster.redis_cli(*cli, "--cluster", "check", f"127.0.0.1:{ports[cluster.servers[0]]}"), "[OK] All 16384 slots covered.")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_certificate_of_another_algorithm_waits_for_its_key(options):
     authority = Authority()
     server = server_with(authority, options.server, tls_auth_clients="no")

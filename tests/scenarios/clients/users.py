@@ -177,7 +177,7 @@ class GuardedCluster:
         return run(["redis-cli", "--user", "admin", "--pass", self.passwords["admin"], "--no-auth-warning", *arguments], timeout_s=400)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cluster_with_default_off(options):
     cluster = GuardedCluster(options.server)
     first = cluster.servers[0]

@@ -2,6 +2,8 @@
 
 import itertools
 
+import pytest
+
 from support.all_types import link_is_up, wait_until_caught_up
 from support.cluster import info_of
 from support.process import Server
@@ -34,6 +36,7 @@ def outcomes(binary):
     return found
 
 
+@pytest.mark.extended
 def test_expired_keys_count_as_missing_as_in_redis(options):
     ours, theirs = outcomes(options.server), outcomes(options.reference)
     equal({steps: executed for steps, executed in ours.items() if executed != theirs[steps]}, {})

@@ -2,6 +2,8 @@
 
 import socket
 
+import pytest
+
 from support.cluster import Cluster, node_id, parse_nodes
 from support.process import run
 from support.scenario import Skip, contains, equal
@@ -17,6 +19,7 @@ def has_ipv6():
         return False
 
 
+@pytest.mark.extended
 def test_by_the_family_of_the_connection(options):
     if not has_ipv6():
         raise Skip("no IPv6 on this machine")

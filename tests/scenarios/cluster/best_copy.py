@@ -224,6 +224,7 @@ def test_a_primary_that_restarts_with_everything_keeps_its_role(options):
         kill_all(cluster)
 
 
+@pytest.mark.extended
 def test_a_replica_that_joined_after_the_last_write_has_more(options):
     for files in (NO_FILES, RDB):
         cluster, primary = start_cluster(options, 0, NODE_TIMEOUT_MS, **files)

@@ -41,7 +41,7 @@ def check(cluster):
                 equal(client("GET", f"{{{tag}}}"), f"{tag} in {database}".encode())
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.against("debian", "valkey")
 def test_databases_survive_moves_and_failovers(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=5000, cluster_databases=DATABASES, appendonly="yes")

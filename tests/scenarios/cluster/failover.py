@@ -42,7 +42,7 @@ def reports_are_sound(cluster):
 
 @pytest.mark.sanitized
 def test_by_hand_under_load(options):
-    cluster = built(options, NO_FAILOVER_MS)
+    cluster = built(options, NO_FAILOVER_MS, cluster_manual_failover_timeout=600_000)
     writer = ClusterWriter([s.port for s in cluster.servers]).start()
     # Each in another shard: primaries do not vote twice about one of them within two node timeouts.
     for slot, how in ((0, ()), (6000, ()), (12000, ("FORCE",)), (0, ("TAKEOVER",))):

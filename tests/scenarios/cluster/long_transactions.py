@@ -27,7 +27,7 @@ def test_a_transaction_longer_than_the_node_timeout_causes_no_failover(options):
 
 
 def test_a_manual_failover_waits_for_the_running_transaction(options):
-    primary, replica = cluster_shard(options.server, 2)
+    primary, replica = cluster_shard(options.server, 2, cluster_manual_failover_timeout=600_000)
     client = begin_long_transaction(primary, 1)
     replica.call("CLUSTER", "FAILOVER")
     equal(client.read()[0], 1)

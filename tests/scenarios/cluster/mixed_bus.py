@@ -94,7 +94,7 @@ def test_a_newcomer_whose_only_acquaintance_leaves(options):
         eventually(lambda: sorted(n.port for n in nodes_seen_by(server).values()) == sorted(s.port for s in left), 60, f"{server} knows those who stay")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_failure_of_either_is_seen(options):
     for who in ("ours", "theirs"):
         first, second = two_nodes(options, who, NODE_TIMEOUT_MS)
@@ -107,7 +107,7 @@ def test_failure_of_either_is_seen(options):
             server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_six_nodes_with_failover_across(options):
     """Primaries and replicas of both kinds: every failover crosses from one kind to the other."""
     binaries = list(itertools.islice(itertools.cycle((options.server, options.reference)), 6))

@@ -103,6 +103,7 @@ def test_a_large_message_holds_up_nobody(options):
         assert "Cluster state changed: fail" not in log and "FAIL" not in log, log
 
 
+@pytest.mark.extended
 def test_the_links_share_one_copy_of_a_large_message(options):
     cluster = Cluster(options.server, nodes=6, node_timeout_ms=60_000, appendonly="no")
     cluster.create(replicas=0)

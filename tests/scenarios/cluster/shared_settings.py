@@ -129,6 +129,7 @@ def test_a_new_cluster_serves_throughout_its_first_changes(options):
             server.kill()
 
 
+@pytest.mark.extended
 def test_a_node_that_was_down_catches_up_before_it_serves(options):
     cluster = Shards(options.server, cluster_require_full_coverage="no")
     late = cluster.source
@@ -179,6 +180,7 @@ def test_a_change_needs_a_majority_and_outlives_failovers(options):
         equal([logs_in(server, "shop", f"{which}-secret") for which in ("first", "second", "third")], [False, True, False])
 
 
+@pytest.mark.extended
 def test_an_invalid_change_applies_nowhere(options):
     cluster = Shards(options.server)
     node = cluster.source

@@ -128,6 +128,7 @@ def test_a_rolling_upgrade_spreads_the_voters(options):
     writer.end()
 
 
+@pytest.mark.extended
 def test_status_has_a_remedy_for_a_synchronous_shard_in_one_zone(options):
     cluster = ShapedCluster(options.server, 3, 1, target_sync_replicas=-1)
     for _ in range(6):

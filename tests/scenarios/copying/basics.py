@@ -59,7 +59,7 @@ def test_everything_goes_from_a_server_through_a_cluster_to_a_group(options):
     equal((server.call("FT._LIST"), len(server.call("FUNCTION", "LIST"))), ([b"books"], 1))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.long_form(2, rounds=100_000)
 def test_every_write_command_reaches_a_server_and_a_cluster(options):
@@ -86,6 +86,7 @@ def test_every_write_command_reaches_a_server_and_a_cluster(options):
         assert "again" not in follower.output() and "Warning" not in follower.output()
 
 
+@pytest.mark.extended
 def test_definitions_flushes_and_swaps_are_followed(options):
     source, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)
     send(
@@ -201,7 +202,7 @@ def test_transactions_across_shards_are_copied(options):
     assert "again" not in follower.output()
 
 
-@pytest.mark.extended
+@pytest.mark.timed  # the writer must change its key while the tool looks again, which takes half a second
 def test_compare_names_the_differences(options):
     source, target = two_servers(options, hash_max_listpack_entries=0)
     for server in (source, target):
@@ -226,19 +227,14 @@ def test_compare_names_the_differences(options):
         )
     with writes_to(source, itertools.repeat(("INCR", "busy"))) as writes:
         writes.wait_for_writes(1, 120)
-
-        def comparison_during_a_write():  # a busy machine can stall the writer
-            output = tool(options.server, "compare", *sides(source, target), exit_code=1)
-            return "1 changed meanwhile" in output and output
-
-        output = eventually(comparison_during_a_write, 120)
+        output = tool(options.server, "compare", *sides(source, target), exit_code=1, says="1 changed meanwhile")
     equal({line for line in output.splitlines() if line.startswith(("db ", "function "))}, {
         *(f'db 0 key "{key}": the values differ' for key in ("attribute", "field", "order", "stream", "type", "vector")), 'db 0 key "expiry": the expiry times differ',
         'db 0 key "left": only on the source', 'db 2 key "right\\n": only on the target', 'function library "lib": only on the source',
     })  # fmt: skip
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_each_side_has_its_own_user_and_certificates(options):
     arguments, servers = [], []
     for side, user in zip(("from", "to"), ("copy-source", "copy-target")):
@@ -290,7 +286,7 @@ def test_the_name_of_the_host_is_sent_with_tls(options):
     equal(names, ["localhost", "localhost", None, None])
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_scan_follows_a_cluster(options):
     source, target = EqualShards(options.server, 2), new_server(options)
     copy(options, source, target, "--scan", "--follow", exit_code=1, says="notify-keyspace-events to EA")
@@ -312,7 +308,7 @@ def test_a_scan_follows_a_cluster(options):
     assert_same(source, target)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_large_values_and_many_keys_replace_old_ones(options):
     source, target = new_server(options, **SOURCE, repl_diskless_sync="no"), new_server(options, proto_max_bulk_len="35mb")
     send(source, [("DEBUG", "POPULATE", 40_000), ("SETRANGE", "string", (35 << 20) - 1, "x"), ("EXPIRE", "string", 9999)])

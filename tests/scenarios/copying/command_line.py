@@ -87,6 +87,7 @@ def test_a_tool_does_not_have_the_process_name_of_a_server(options):
                 status.kill()
 
 
+@pytest.mark.extended
 def test_a_password_in_a_url_is_used_and_never_shown(options):
     source, target = new_server(options), new_server(options)
     source.call("SET", "key", 1)
@@ -124,7 +125,7 @@ def test_a_misplaced_password_is_not_shown(options, monkeypatch):
         assert ended.returncode in (1, 2, 3) and "sesame" not in ended.stdout + ended.stderr, ended
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_missing_remote_is_no_directory(options, monkeypatch):
     isolate_rclone(monkeypatch)
     monkeypatch.chdir(temporary_directory())
@@ -138,7 +139,7 @@ def test_a_missing_remote_is_no_directory(options, monkeypatch):
     backup(options, server, "--keep=2", path="offsite:b", exit_code=2, says="put ./ in front")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_directory_does_not_hide_a_remote(options, monkeypatch):
     use_local_remote(monkeypatch)
     monkeypatch.chdir(temporary_directory())

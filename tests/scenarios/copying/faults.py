@@ -91,7 +91,7 @@ def copy_a_cluster(options, binary):
     copy_through_faults(options, source, source, lambda: source.replace_primary(source.source, replica))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_tessera_cluster(options):
     copy_a_cluster(options, options.server)
 
@@ -102,6 +102,7 @@ def test_a_cluster_of_another_vendor(options):
     copy_a_cluster(options, options.reference)
 
 
+@pytest.mark.release
 @pytest.mark.against("redis-6.2", "valkey")
 def test_a_single_server(options):
     source = Server(options.reference, appendonly="yes", **SOURCE).start()
@@ -137,7 +138,7 @@ def test_a_sentinel_setup(options):
     assert_same(source, target)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_failover_groups_lose_the_nodes_that_were_named(options):
     groups = [Group(options.server, cluster_node_timeout=30_000, target_sync_replicas=-1, **SOURCE).start() for _ in range(2)]
     source, target = (types.SimpleNamespace(servers=group.nodes) for group in groups)
@@ -175,7 +176,7 @@ def test_redis_cli_reshards_both_sides_under_a_copy_and_a_backup(options):
             equal(restored.call("DBSIZE"), keys)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_shards_of_the_target_resume_from_different_positions(options):
     source, target = new_server(options, **SOURCE), EqualShards(options.server, 2)
     target.target.call("CONFIG", "SET", "appendonly", "yes")
@@ -293,6 +294,7 @@ def move_slots_at_random(options, binary, seed):
     assert_same(source, target)
 
 
+@pytest.mark.release
 @pytest.mark.seeded
 @pytest.mark.long_form(5, seeds=30)
 @pytest.mark.against("redis-8")

@@ -83,7 +83,7 @@ def test_a_cut_over_names_the_client_that_still_writes(options, hides, pause_s):
     assert_same(source, target)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_scan_notices_that_events_are_off(options):
     source, target = Server(options.reference).start(), new_server(options)
     source.call("SET", "key", 1)

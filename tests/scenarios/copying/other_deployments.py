@@ -154,7 +154,7 @@ def test_a_server_keeps_its_identity_through_a_failover_and_a_restart(options):
     assert "deployment_id" not in new_server(options, directory=replica.directory).info()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cluster_keeps_its_identity(options):
     cluster = EqualShards(options.server, 1)
     path = backup(options, cluster.source, "--keep=1")

@@ -75,7 +75,7 @@ def test_the_users_of_the_manual(options):
     equal(source.call("ACL", "LOG"), [])
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.against("redis-6.2", "debian", "redis-8", "valkey")
 def test_a_sentinel_does_not_list_the_tools(options):
     primary = Server(options.reference, **SOURCE).start()

@@ -23,6 +23,7 @@ def server_with_room(options, megabytes, **more):
     return server
 
 
+@pytest.mark.extended
 def test_a_flush_is_undone_although_old_and_new_keys_do_not_fit_together(options):
     server = server_with_room(options, 16, repl_backlog_size="1mb")
     fill(server, "old", 10)

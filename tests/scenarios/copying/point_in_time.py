@@ -25,7 +25,7 @@ def files_in(path):
     return sorted(glob.glob(f"{path}/changes-*"))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_the_second_before_a_flush_of_a_cluster(options):
     source, server, cluster = EqualShards(options.server, 3), new_server(options), EqualShards(options.server, 2)
     send(source.source, [("SET", f"{{{tag}}}fixed{i}", i) for tag in "bf" for i in range(20)])
@@ -69,6 +69,7 @@ def test_an_empty_history_deletes_keys_only_by_force(options):
     equal(server.call("DBSIZE"), 0)
 
 
+@pytest.mark.extended
 @pytest.mark.threads
 def test_a_transaction_across_shards_is_restored_wholly(options):
     source, server = ProxiedShards(options.server, node_timeout_ms=120_000), new_server(options)
@@ -96,6 +97,7 @@ def test_a_transaction_across_shards_is_restored_wholly(options):
     equal(server.call("DBSIZE"), 3)
 
 
+@pytest.mark.extended
 def test_swapdb_on_all_shards(options):
     source, server = ProxiedShards(options.server), new_server(options)
     client = connect(source.source)
@@ -157,6 +159,7 @@ def test_everything_or_a_pattern(options):
     equal(sorted(source.call("SMEMBERS", "user:1")), [b"1", b"2", b"3"])
 
 
+@pytest.mark.extended
 @pytest.mark.threads
 def test_gaps_and_damage(options):
     source, target, port = new_server(options, **SOURCE), new_server(options), free_port()

@@ -22,7 +22,7 @@ def write_to(deployment):
         writes.wait_for_writes(100, 120)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_leave_a_managed_service(options):
     start, compare, cut_over = recipe("copy", "Leave a managed service")
     old, new = Server(options.reference, notify_keyspace_events="EA").start(), EqualShards(options.server, 2)
@@ -39,7 +39,7 @@ def test_leave_a_managed_service(options):
     write_to(new)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_keep_a_second_site(options):
     *steps, lose_first = recipe("copy", "Keep a second site")
     first, second = EqualShards(options.server, 2), new_server(options)

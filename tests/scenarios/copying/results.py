@@ -73,7 +73,7 @@ def test_force_is_the_former_name_of_two_options(options):
     tool(options.server, "cut-over", "--to", target.address, "--force", says="has ended")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_only_copied_keys_count(options):
     source, target = new_server(options, **SOURCE), new_server(options)
     source.call("MSET", "shop:1", 1, "user:1", 1, "user:2", 1)

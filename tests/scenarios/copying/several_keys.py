@@ -72,6 +72,7 @@ def filling(chance, commands):
                 yield ["PEXPIREAT", key, LATER + chance.randrange(1000)]
 
 
+@pytest.mark.extended
 @pytest.mark.seeded
 @pytest.mark.sanitized
 @pytest.mark.long_form(2, rounds=200)

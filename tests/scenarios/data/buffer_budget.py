@@ -101,7 +101,7 @@ def test_a_client_that_still_writes_its_pipeline_is_not_stuck(options):
     eventually(lambda: not is_connected(server, client), 60, "it is closed when it neither writes nor reads")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_pipeline_that_is_written_before_it_is_read_may_use_the_reserve(options):
     (server, group), key, value = cache_in_container(options), b"k" * 1000, b"v" * 4000
     server.call("SET", key, value)
@@ -141,7 +141,7 @@ def test_the_writes_during_a_synchronisation_may_use_the_reserve(options):
     equal((group.kills(), evicted_keys(server)), (0, 0))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_migration_to_a_frozen_target_is_dropped_and_can_be_repeated(options):
     cluster, writes = new_cluster(options.server, **CACHE), [("SET", f"{{b}}{key}", value) for _, key, value in strings(60)]
     send(cluster.source, writes)
@@ -169,6 +169,7 @@ def test_an_explicit_limit_keeps_its_meaning(options):
     assert DROPPING not in server.log()
 
 
+@pytest.mark.extended
 def test_a_frozen_replica_is_dropped(options):
     writes = strings(4)
     server = full_cache(options, writes, free_bytes=3 * MB)
@@ -191,7 +192,7 @@ def test_a_stalled_snapshot_is_dropped_before_keys_are_evicted(options, kind):
     equal((dropped_snapshots(server), evicted_keys(server)), (1, 0))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_save_on_a_hung_disk_is_dropped_and_repeated(options):
     disks, writes = SlowDisks(), strings(40)
     server = full_cache(options, writes, prefix=disks.prefix, save="3600 1")
@@ -247,7 +248,7 @@ def test_a_huge_request_is_in_memory_once(options):
     assert peak_bytes(server) - before < 185 * MB
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_clients_cannot_fill_a_container(options):
     group = MemoryGroup(104 * MB)
     server = new_server(options, prefix=group.prefix(), maxmemory="32mb", **CACHE)
@@ -262,7 +263,7 @@ def test_clients_cannot_fill_a_container(options):
     equal((group.kills(), evicted_keys(server), len(server.call("LRANGE", "list", 0, -1))), (0, 0, 840))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("compression", ["no", "yes"])
 def test_unread_replies_of_mget_cannot_fill_a_container(options, compression):
     group = MemoryGroup(104 * MB)
@@ -272,7 +273,7 @@ def test_unread_replies_of_mget_cannot_fill_a_container(options, compression):
     equal(({reader.socket.recv(1) for reader in readers}, group.kills()), ({b"*"}, 0))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_many_unread_pipelines_cannot_fill_a_container(options):
     server, group = cache_in_container(options)
     server.call("SET", "short", b"x" * 4000)

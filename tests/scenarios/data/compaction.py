@@ -88,7 +88,7 @@ def test_scripts_do_not_overfill_a_container(options):
         assert refusals(client, (("EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, i, "v" * 50_000) for i in range(1500))) > 0
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_large_values_replace_small_ones_in_a_container(options):
     server = Server(
         options.server, prefix=MemoryGroup(100 * MB).prefix(), maxmemory="75%", maxmemory_policy="allkeys-random", **DEBUG

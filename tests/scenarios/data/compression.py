@@ -112,6 +112,7 @@ def test_each_kind_of_data_gets_a_dictionary_while_it_loads(options):
     equal(server.info()["evicted_keys"], "0")
 
 
+@pytest.mark.extended
 def test_a_full_server_refuses_writes_to_compressed_hashes(options):
     server, chance = new_server(options, value_compression="yes"), random.Random(1)
     send(server, [("DEBUG", "POPULATE", 300_000), *(("HSET", number, "text", "x" * 20_000) for number in range(500))])
@@ -148,13 +149,14 @@ def test_fields_expire_in_compressed_hashes_of_a_full_server(options):
 
 
 def test_search_follows_the_field_expiries_of_compressed_hashes(options):
-    server = new_server(options, value_compression="yes", value_compression_stress="yes")
+    server = new_server(options, value_compression="yes", value_compression_stress="yes", search_timeout=0)
     send(server, [("DEBUG", "SET-ACTIVE-EXPIRE", 0), ("HSET", "k", "id", "a", "b", 1), ("HPEXPIRE", "k", 500, "FIELDS", 1, "id")])
     send(server, [("FT.CREATE", "index", "SCHEMA", "id", "TAG")])
     eventually(lambda: server.call("FT.SEARCH", "index", "*", "LIMIT", 0, 0) == [1], 60, "it is indexed")
     eventually(lambda: server.call("FT.SEARCH", "index", "@id:{a}", "LIMIT", 0, 0) == [0], 60, "the field has expired")
 
 
+@pytest.mark.extended
 def test_commands_with_many_keys_expand_one_value_at_a_time(options):
     count, text = 300, "x" * 150_000
     strings, documents = ([f"{kind}{number}" for number in range(count)] for kind in "sd")
@@ -180,8 +182,8 @@ def test_a_stalled_snapshot_keeps_old_values_compressed(options):
     server = full_server(options, list(writes(values)))
     client = server.client(timeout_s=120)
     digest = client("DEBUG", "DIGEST")
-    # The snapshot cannot advance during the DEL.
-    send(server, [("CONFIG", "SET", "rdbcompression", "no"), ("BGSAVE",), ("DEL", *range(450))])
+    # The snapshot cannot advance during the DEL. Afterwards maxmemory is lifted, so that the budget for buffers cannot drop a slow save.
+    send(server, [("CONFIG", "SET", "rdbcompression", "no"), ("BGSAVE",), ("DEL", *range(450)), ("CONFIG", "SET", "maxmemory", 0)])
     client.ok("CONFIG", "SET", "value-compression", "no")
     eventually(lambda: server.info("persistence")["rdb_bgsave_in_progress"] == "0", 120, "it is saved")
     assert int(server.info("persistence")["rdb_last_cow_size"]) < 12 * MB, "the values take 22 MB, and 8 MB may wait for the disk"
@@ -227,7 +229,7 @@ def test_a_dataset_that_fits_only_compressed(options, policy):
     assert int(server.info()["used_memory"]) < 24 * MB and figure(server, "values") > MANY / 2
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_restore_waits_for_memory(options):
     source, target = new_server(options), new_server(options, value_compression="yes", maxmemory=1)
     send(source, writes(records(300)))

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from support.all_types import wait_until_caught_up
 from support.process import Server
 from support.resp import encode
@@ -82,6 +84,7 @@ def test_changes_of_a_consumer_group_invalidate_cached_replies(options):
             client.pushes.clear()
 
 
+@pytest.mark.extended
 def test_a_replica_within_the_backlog_may_exceed_its_soft_limit(options):
     server = Server(options.server, repl_diskless_sync_delay=0, repl_backlog_size="64mb").start()
     server.call("CONFIG", "SET", "client-output-buffer-limit", "replica 0 64kb 0")

@@ -30,6 +30,7 @@ def used_memory(client):
     return int(client.info("memory")["used_memory"])
 
 
+@pytest.mark.extended
 def test_connections_are_small_and_evict_nothing(options):
     server = Server(options.server).start()
     cache = nearly_full_cache(server, MB)
@@ -42,7 +43,7 @@ def test_connections_are_small_and_evict_nothing(options):
     equal(evicted_keys(cache), 0)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_tls_connections_evict_nothing(options):
     authority, port = Authority(), free_port()
     server = Server(options.server, **authority.server_options(tls_port=port, tls_auth_clients="no")).start()
@@ -52,6 +53,7 @@ def test_tls_connections_evict_nothing(options):
     equal(evicted_keys(cache), 0)
 
 
+@pytest.mark.extended
 def test_connections_to_the_proxy_port_evict_nothing(options):
     cluster = ProxiedShards(options.server)
     cache = nearly_full_cache(cluster.source, 3 * MB // 2)
@@ -86,6 +88,7 @@ def test_the_state_of_a_client_evicts_nothing(options, command):
     eventually(lambda: int(cache.info("memory")["mem_not_counted_for_evict"]) < 300_000)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", ["allkeys-lfu", "allkeys-random"])
 def test_a_new_key_can_be_read(options, policy):
     cache = Server(options.server, maxmemory_policy=policy).start().client()
@@ -131,7 +134,7 @@ def test_a_scan_does_not_evict_the_keys_in_regular_use(options, policy):
     assert client("EXISTS", "permanent") == (policy == "volatile-adaptive")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_the_adaptive_policy_follows_a_feed(options):
     """New keys are popular, and then fade."""
     client, chance = Server(options.server, maxmemory_policy="allkeys-adaptive").start().client(), random.Random(1)

@@ -60,7 +60,7 @@ class Worked:
             return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_million_in_one_second(options):
     server = Server(options.server).start()
     moment = load_in_time(server, options.keys, max(5, options.keys / 60_000))

@@ -194,7 +194,7 @@ def test_waiting_reads_end_when_their_clients_leave(options):
     assert count(server, "long_commands") < 10
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_hundred_reads_of_a_full_cache_evict_nothing(options):
     server, client, _ = start(options, long_command_threshold=None, maxmemory_policy="allkeys-lru")
     client.pipeline(("SADD", f"set{i % 9}", *range(i * 1000, i * 1000 + 1000)) for i in range(90))
@@ -211,6 +211,7 @@ def test_a_hundred_reads_of_a_full_cache_evict_nothing(options):
     assert peak_bytes(server) - before < 150 * MB
 
 
+@pytest.mark.extended
 def test_a_reply_that_exceeds_the_container_is_refused(options):
     group = MemoryGroup(200 * MB)
     _, client, _ = start(options, prefix=group.prefix(), long_command_threshold=None)
@@ -219,6 +220,7 @@ def test_a_reply_that_exceeds_the_container_is_refused(options):
     assert (client("HLEN", "hash"), group.kills()) == (11_000, 0)
 
 
+@pytest.mark.extended
 @pytest.mark.threads
 @pytest.mark.sanitized
 def test_a_large_key_migrates_with_workers(options):

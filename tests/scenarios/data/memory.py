@@ -126,7 +126,7 @@ def test_a_lowered_limit_does_not_hold_others_up(options):
     print(f"  {used - target} bytes evicted in {time.monotonic() - start:.2f} s, PING meanwhile: {pinger.stop()}")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_evictions_do_not_lead_to_more(options):
     """What is to be freed is freed, however much there is to tell of it."""
     surplus = 500_000

@@ -123,7 +123,7 @@ def test_at_sixty_per_cent(options):
     equal(server.terminate(60), 0)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_maxmemory_as_a_part(options):
     group = MemoryGroup(200 * MB)
     server = Server(options.server, prefix=group.prefix(), maxmemory="50%", maxmemory_policy="allkeys-lru").start(60)

@@ -48,10 +48,11 @@ def exercise(options, page_bytes):
     equal(server.terminate(), 0, "exit code")
 
 
+@pytest.mark.extended
 def test_pages_of_16_kib(options):
     exercise(options, 16 << 10)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_pages_of_64_kib(options):
     exercise(options, 64 << 10)

@@ -104,6 +104,7 @@ def milliseconds_of(server, *command):
 
 
 @pytest.mark.release
+@pytest.mark.timed
 def test_a_large_stream_stays_calm(options):
     server = Server(options.server).start()
     with server.client(timeout_s=120) as client:
@@ -129,7 +130,7 @@ def test_a_large_stream_stays_calm(options):
             assert figures[name] < 5, f"{name} of {options.entries} entries took {figures[name]} ms"
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_large_stream_is_saved_as_it_was(options):
     """What is written meanwhile is not in the file."""
     server = Server(options.server, save="").start()
@@ -148,7 +149,7 @@ def test_a_large_stream_is_saved_as_it_was(options):
         assert read_all(server, view=Held.exact) == expected, "the file holds something else than the server did when the save began"
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_many_pending_entries_get_no_index(options):
     server = Server(options.server).start()
     with server.client() as client:

@@ -69,7 +69,6 @@ def test_fields_of_cold_hashes_expire(options):
     equal(figure(server, "blocking_reads"), 0)
 
 
-@pytest.mark.threads
 @pytest.mark.extended
 def test_hot_values_stay_in_memory_and_reads_write_nothing(options):
     port = free_port()
@@ -87,7 +86,7 @@ def test_hot_values_stay_in_memory_and_reads_write_nothing(options):
     contains(str(http.get(port, "/metrics")), "tiering_disk_ok 1")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_disk_space_is_reused_and_returned(options):
     server, chance = tiered_server(options, tiering_max_size=34 * MB), random.Random(1)
     fill(server, range(24_000))
@@ -99,7 +98,6 @@ def test_disk_space_is_reused_and_returned(options):
     eventually(lambda: os.path.getsize(file_of(server)) < MB and figure(server, "value_bytes") == 0, 60, "the file shrinks")
 
 
-@pytest.mark.threads
 @pytest.mark.extended
 def test_the_policy_applies_when_the_disk_is_full_too(options):
     server = tiered_server(options, tiering_max_size=18 * MB)
@@ -140,7 +138,7 @@ def test_many_large_reads_share_little_memory(options):
     assert peak_bytes(server) - before < 30 * MB and evicted_keys(server) == 0
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_the_old_values_of_a_snapshot_cause_no_eviction(options):
     server = tiered_server(options, tiering_max_size=34 * MB, maxmemory_policy="allkeys-lru", rdb_key_save_delay=100)
     fill(server, range(22_000))
@@ -203,7 +201,7 @@ def test_a_slot_that_is_larger_than_the_memory_migrates(options):
     eventually(lambda: figure(cluster.source, "value_bytes") == 0, 60, "the source has freed its disk")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_declared_shape_counts_the_disk(options):
     cluster = ShapedCluster(
         options.server, 2, 0, appendonly="no", tiering_dir="values", tiering_max_size=50 * MB, maxmemory=16 * MB, cluster_node_timeout=2000

@@ -95,7 +95,7 @@ def test_a_replica_with_a_failing_disk_does_not_load_into_its_memory(options):
     equal(replica.call("DBSIZE"), len(LARGE_KEYS))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_start_waits_for_a_failing_disk(options):
     disks = SlowDisks()
     server = tiered_server(options, prefix=disks.prefix, key_load_delay=1_000_000)
@@ -115,7 +115,7 @@ def test_a_start_waits_for_a_failing_disk(options):
     check_values(server, range(10), prefix="small")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("blocks", [False, True])
 def test_a_replica_applies_its_backlog_within_the_limit(options, blocks):
     disks = SlowDisks()

@@ -92,7 +92,7 @@ def test_a_damaged_value_neither_migrates_nor_splits_a_transaction(options):
     cluster.move()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_damaged_primary_hands_over_and_is_repaired(options):
     with Group(options.server, cluster_node_timeout=2000, repl_diskless_sync_delay=0, **ALL_COLD) as group:
         group.wait_until_settled()
@@ -106,7 +106,7 @@ def test_a_damaged_primary_hands_over_and_is_repaired(options):
         eventually(lambda: damaged.client()("GET", "key") == TEXT + b"!", 60, "it has the value again")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_hanging_read_delays_only_its_client(options):
     disks, port = SlowDisks(), free_port()
     server = cold_server(options, [("SET", "cold", TEXT)], prefix=disks.prefix, metrics_port=port)
@@ -139,7 +139,7 @@ def test_a_waiting_write_outlives_its_client_and_its_primary(options):
     eventually(lambda: replica.call("GET", "cold") == TEXT + b"!", 30, "the replica has the write")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_hanging_write_evicts_nothing(options):
     disks = SlowDisks()
     server = tiered_server(options, prefix=disks.prefix, maxmemory_policy="allkeys-lru")
@@ -156,7 +156,7 @@ def test_a_hanging_write_evicts_nothing(options):
     check_values(server, stored)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_full_disk_loses_nothing(options):
     volume = Volume(megabytes=11)
     server = tiered_server(options, tiering_dir=volume.path, tiering_max_size="1gb")
@@ -169,7 +169,7 @@ def test_a_full_disk_loses_nothing(options):
     check_values(server, stored)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_slow_disk_ends_a_wait_at_the_wait_limit(options):
     disks = SlowDisks()
     server = cold_server(options, [("SETRANGE", number, 100_000, "x") for number in range(12)], prefix=disks.prefix)
@@ -202,6 +202,7 @@ def test_a_replica_survives_a_failed_read_in_a_write(options, in_transaction):
     equal(replica.call("GET", "counter"), b"1")
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 def test_json_mset_survives_the_loss_of_a_document_that_it_has_pushed_to_the_disk(options):
     server = tiered_server(options)
@@ -217,7 +218,7 @@ def test_json_mset_survives_the_loss_of_a_document_that_it_has_pushed_to_the_dis
 
 
 @pytest.mark.seeded
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.long_form(5, rounds=1000)
 def test_no_command_ends_the_process_when_its_values_are_lost(options):
     server = new_server(options, rdb_key_save_delay=100_000, notify_keyspace_events="KEA", **ALL_COLD)

@@ -43,6 +43,7 @@ def test_a_pipeline_after_a_wait(options):
     check_reads(server)
 
 
+@pytest.mark.extended
 def test_the_aof(options):
     server = tiered_server(options, appendonly="yes")
     send(server, [*HASHES, *FILLER, *INCREMENTS])
@@ -52,6 +53,7 @@ def test_the_aof(options):
     equal(server.call("HGET", "hash7", "count"), b"1")
 
 
+@pytest.mark.extended
 def test_the_target_of_a_copy(options):
     source, target = new_server(options, **SOURCE), tiered_server(options)
     send(source, HASHES)
@@ -62,6 +64,7 @@ def test_the_target_of_a_copy(options):
     check_reads(target)
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 @pytest.mark.parametrize(
     "query",
@@ -106,7 +109,7 @@ def test_woken_clients(options):
     equal(figure(server, "blocking_reads"), 0)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_large_mget_holds_one_copy(options):
     server, numbers = tiered_server(options), range(400)
     send(server, (("SET", number, value_of(number) * 100) for number in numbers))

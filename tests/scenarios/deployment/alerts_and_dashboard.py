@@ -78,6 +78,7 @@ def test_every_rule_passes_its_unit_test(options):
     equal(re.findall(r"- name: (\w+)", read(UNIT_TESTS)), re.findall(r"- alert: (\w+)", read(ALERTS)), "tested rules")
 
 
+@pytest.mark.release
 def test_every_query_finds_data(options):
     need("prometheus")
     group = Group(

@@ -161,7 +161,8 @@ def test_on_a_bridge(options):
         equal({n.bus_port for n in nodes.values()}, {16379}, "the bus is the peers' own")
         equal(sorted(n.hostname for n in nodes.values()), [f"node-{i}" for i in range(1, 7)])
 
-    up_and_down(options, "compose.yaml", check, subnet=f"10.{random.randrange(130, 250)}.{random.randrange(1, 250)}")
+    unique = random.SystemRandom()  # another run on this machine needs a different network
+    up_and_down(options, "compose.yaml", check, subnet=f"10.{unique.randrange(130, 250)}.{unique.randrange(1, 250)}")
 
 
 def test_on_the_host(options):

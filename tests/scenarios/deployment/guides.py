@@ -74,7 +74,7 @@ def test_one_server(options):
             equal(client.ok("GET", "greeting"), b"hello")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cluster_survives_a_killed_primary(options):
     kill, read, show, restart = recipe("getting-started", "Kill a primary")
     with workplace(options) as (root, path):
@@ -127,6 +127,7 @@ def test_backup_and_restore_of_one_server(options):
         equal(restored.call("FCALL", "answer", 0), 42)
 
 
+@pytest.mark.extended
 def test_backup_and_restore_of_a_cluster(options):
     def contents(cluster):
         held = {}

@@ -100,6 +100,7 @@ def test_each_architecture_lints_and_has_its_objects():
             assert labels_in(policy) and labels_in(policy) <= labels_in(pod)
 
 
+@pytest.mark.release
 def test_the_commands_of_the_copy_and_of_the_continuous_backup_work(options):
     """It runs them as they are rendered, but with local addresses and paths."""
     yaml = pytest.importorskip("yaml")
@@ -155,6 +156,7 @@ def test_backups_accept_a_new_source_on_request_or_without_volumes():
             equal("--accept-new-source" in objects[name], bool(values), f"{name} with {values}")
 
 
+@pytest.mark.release
 def test_backups_in_an_object_store_need_no_claim(options):
     yaml = pytest.importorskip("yaml")
     server = Server(options.server).start()
@@ -451,6 +453,7 @@ def users_with(**permissions):
     return {"usersExistingSecret": "users", "aclUsers": {name: {"permissions": rules} for name, rules in permissions.items()}}
 
 
+@pytest.mark.release
 def test_a_running_pod_gets_the_users_and_options_of_a_new_one(options):
     authority = Authority()
     certificate, key = authority.issue("tessera")

@@ -93,7 +93,7 @@ def test_the_manifests_fit_each_other(options):
     equal(by_kind["PodDisruptionBudget"][0]["spec"]["unhealthyPodEvictionPolicy"], "AlwaysAllow")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_node_waits_for_who_can_take_over(options):
     """What preStop asks."""
 

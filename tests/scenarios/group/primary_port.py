@@ -184,6 +184,7 @@ def test_limits_and_back_pressure(options):
     assert raw(relay).at_end()
 
 
+@pytest.mark.extended
 def test_tls_and_client_certificates(options):
     authority = Authority()
     context = authority.client(authority.issue("alice"))

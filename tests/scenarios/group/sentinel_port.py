@@ -166,6 +166,7 @@ def test_passwords_channels_and_bad_input(options):
     equal(primary.sentinel()("PING"), b"PONG")
 
 
+@pytest.mark.extended
 def test_tls_clients_get_tls_ports(options):
     authority = Authority()
     context = authority.client(authority.issue("client"))

@@ -11,13 +11,14 @@ from support.wait import eventually
 
 
 class TlsGroup(Group):
-    def __init__(self, binary):
+    def __init__(self, binary, **options):
         authority = Authority()
         self.context = authority.client(authority.issue("client"))
         super().__init__(
             binary,
             options=authority.server_options(tls_cluster="yes", tls_replication="yes", requirepass="secret"),
             node_options=lambda _: {"sentinel-port": free_port(), "primary-port": free_port()},
+            **options,
         )
         for node in self.nodes:
             node.options |= {"port": 0, "tls-port": node.port}

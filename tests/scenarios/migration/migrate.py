@@ -83,18 +83,13 @@ def test_silent_and_dead_targets(options):
         here("SET", "k", "v")
         equal(migrate(here, target, "k", options=["COPY"]), b"OK")
         target.stop()
-        for timeout_ms in (700, 5000, 20000):
-            start = time.monotonic()
-            here.send("MIGRATE", "127.0.0.1", target.port, "k", 0, timeout_ms, "REPLACE")
-            equal(bystander("GET", "k"), b"v")
-            # Both answered: only a machine that was held up for so long has an excuse, and is asked again.
-            stood_still = bool(select.select([here.socket], [], [], 0)[0])
-            equal(here.read(), b"IOERR error or timeout reading to target instance")
-            assert -0.1 < time.monotonic() - start - timeout_ms / 1000 < 4.3
-            equal(here("GET", "k"), b"v")
-            if not stood_still:
-                break
-        assert not stood_still, "the server stood still"
+        start = time.monotonic()
+        here.send("MIGRATE", "127.0.0.1", target.port, "k", 0, 5000, "REPLACE")
+        equal(bystander("GET", "k"), b"v")
+        assert not select.select([here.socket], [], [], 0)[0], "the bystander waited for MIGRATE"
+        equal(here.read(), b"IOERR error or timeout reading to target instance")
+        assert 4.9 < time.monotonic() - start < 9.3
+        equal(here("GET", "k"), b"v")
         target.cont()
         # A kept connection whose other end went away meanwhile is noticed and replaced.
         eventually(lambda: migrate(here, target, "k", options=["REPLACE", "COPY"]) == b"OK", 60)
@@ -268,12 +263,12 @@ def test_every_answer_is_right_while_slots_move(options):
     def work(worker):
         client = ClusterClient([node.port for node in moving.nodes], timeout_s=30)
         held = {f"{worker}:{number}{{{tags[number % 3]}}}": [] for number in range(30)}
-        number = 0
+        number, chance = 0, random.Random(worker)
         while time.monotonic() < end:
-            key, values = random.choice(list(held.items()))
+            key, values = chance.choice(list(held.items()))
             number += 1
             value = b"%d" % number
-            action = random.choice(("push", "pop", "pop", "set", "delete", "read"))
+            action = chance.choice(("push", "pop", "pop", "set", "delete", "read"))
             if key.startswith(f"{worker}:1") and action != "delete":  # some are strings
                 equal(client("SET", key, value, "GET"), values[0] if values else None, key)
                 values[:] = [value]

@@ -11,7 +11,7 @@ from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_mig
 from support.wait import eventually
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_heartbeat_does_not_enter_a_large_value(options):
     shards = Shards(options.server, enable_debug_command="yes")
     with shards.source.client() as client:

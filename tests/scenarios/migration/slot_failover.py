@@ -6,10 +6,9 @@ import shutil
 import pytest
 
 from support.cluster import fast_failure_detection, node_id, nodes_seen_by
-from support.resp import ReplyError
 from support.scenario import contains, equal, program_from
 from support.shards import SLOT, Shards, cut_replication, keys_in_slot, marks, owner_seen_by
-from support.wait import TimedOut, eventually
+from support.wait import eventually
 
 
 def check_promoted_replica_drops_moved_keys(options, keys, restart):
@@ -100,21 +99,17 @@ def test_a_move_carries_on_after_failovers_of_source_and_target(options):
     check_move_carries_on(shards)
 
 
-def take_over(replica, primary):
-    """One attempt. It lapses after five seconds."""
-    if replica.info("replication")["role"] == "slave":
-        replica.call("CLUSTER", "FAILOVER")
-    return eventually(lambda: primary.info("replication")["role"] == "slave", 6)
-
-
 def test_a_move_carries_on_after_manual_failovers_to_and_fro(options):
-    shards = Shards(options.server)
+    shards = Shards(options.server, cluster_manual_failover_timeout=600_000)
     pairs = [(primary, shards.add_replica(primary)) for primary in (shards.source, shards.target)]
     half_move(shards)
     for primary, replica in pairs:
         for new, old in ((replica, primary), (primary, replica)):
+            for server in shards.servers:
+                eventually(lambda: nodes_seen_by(server)[node_id(new)].primary_id == node_id(old), 60, f"{server} knows the roles")
             shards.wait_until_replicas_have_all()
-            eventually(lambda: take_over(new, old), 90, f"{new} takes over", ignore=(TimedOut, ReplyError))
+            new.call("CLUSTER", "FAILOVER")
+            eventually(lambda: old.info("replication")["role"] == "slave", 90, f"{new} takes over")
             eventually(lambda: marks(old), 30, "the former primary has the mark again")
     check_move_carries_on(shards)
 

@@ -153,6 +153,7 @@ def test_slots_that_come_back_at_once_wait_until_their_old_keys_are_dropped(opti
         equal((migrations(target)[0][b"state"], client("CLUSTER", "COUNTKEYSINSLOT", SLOT)), (b"success", 300_000))
 
 
+@pytest.mark.extended
 def test_scripts_and_transactions_do_not_wait_for_old_keys(options):
     cluster = Cluster(options.server, 3, node_timeout_ms=15_000)
     cluster.create(replicas=0)

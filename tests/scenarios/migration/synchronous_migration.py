@@ -176,6 +176,7 @@ def test_a_demoted_source_that_takes_over_again_still_leads_to_the_moved_keys(op
     equal(call(cluster, "GET", "{b}key"), b"acknowledged")
 
 
+@pytest.mark.extended
 def test_a_replica_stays_in_sync_while_it_saves_an_open_slot(options):
     disks = SlowDisks()
     cluster = start(options, min_sync_replicas=1, node_timeout_ms=30_000, prefix=disks.prefix)

@@ -151,7 +151,7 @@ def test_a_long_transaction_is_a_stall_also_on_proxy_port(options):
     tool(options.server, "status", "-p", node.options["proxy-port"], "--timeout=60", says="Stalls")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_data_that_was_loaded_before_the_first_sessions_is_no_leak(options):
     server = new_server(options)
 
@@ -179,7 +179,7 @@ def test_a_leak_is_not_blamed_on_older_keys(options):
     contains(finding, "'leak:*'")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_sudden_evictions_and_a_copy_that_has_stopped(options):
     server, target = new_server(options, maxmemory_policy="allkeys-lru"), new_server(options)
     follower, port = follow(options, new_server(options), target, "--read-only"), open_page(server)

@@ -126,6 +126,7 @@ def test_a_damaged_replica_synchronises_again(options):
     equal(len(set_aside()), 1)
 
 
+@pytest.mark.release
 @pytest.mark.in_child(launch=namespaces.run_inside)
 def test_every_tool_needs_only_the_shared_port(options):
     with namespaces.Network(2) as network:

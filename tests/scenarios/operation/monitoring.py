@@ -251,7 +251,7 @@ def test_ready_means_synchronised(options):
     equal(get(replica.http, "/readyz")[0], 200)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_ready_means_slots_served(options):
     cluster = Cluster(options.server, nodes=3, node_timeout_ms=6000, appendonly="no")
     for server in cluster.servers:

@@ -71,6 +71,7 @@ def test_a_signal_leaves_a_report(options):
         equal(os.path.exists(server.path("my.pid")), False, "the pid file names nobody")
 
 
+@pytest.mark.extended
 def test_faults_of_its_own_leave_a_report(options):
     for command, number, parts in (
         ("SEGFAULT", signal.SIGSEGV, []),

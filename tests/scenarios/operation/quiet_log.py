@@ -45,6 +45,7 @@ def wait_until_following(primary, *replicas):
     eventually(lambda: primary.info("replication")["role"] == "master" and all(map(follows, replicas)), 60, "the replicas follow")
 
 
+@pytest.mark.release
 def test_replication_and_persistence(options):
     first = Server(options.server, appendonly="yes", **QUIET).start()
     write_data(first.client())
@@ -70,6 +71,7 @@ def test_replication_and_persistence(options):
     wait_for_warning(third, "Error condition on socket for SYNC")
 
 
+@pytest.mark.release
 def test_backup_restore_and_copy(options):
     source, target = (Server(options.server, **QUIET).start() for _ in range(2))
     write_data(source.client())
@@ -155,6 +157,7 @@ def test_a_declared_shape(options, sync_replicas):
     check_quiet(*cluster.servers)
 
 
+@pytest.mark.timed  # a group that takes seconds to form logs a warning
 @SYNC_REPLICAS
 def test_a_failover_group(options, sync_replicas):
     group = Group(options.server, appendonly="yes", cluster_node_timeout=5000, target_sync_replicas=sync_replicas, **QUIET).start()
@@ -180,6 +183,7 @@ def test_a_failover_group(options, sync_replicas):
     wait_for_warning(group.primary(), "Election won")
 
 
+@pytest.mark.release
 def test_the_supervisor(options):
     cluster = Supervisor(options)
     given = ["--maxmemory", "1gb", "--maxclients", 500, "--tcp-backlog", 128, "--bind", "127.0.0.2", "--dir", cluster.directory]

@@ -101,7 +101,7 @@ def test_clients_that_expect_another_port(options):
     wait_for_finding(options, cluster.source, "Missing port", replica.address)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_errors_that_clients_handle_do_not_count(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     handled = [
@@ -129,7 +129,7 @@ def test_errors_on_proxy_port_count_once_and_among_all_its_requests(options):
     equal([(row["command"], row["count"]) for row in errors], [("GET", 15), ("RENAME", 1)])
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_lost_script_and_a_pool_that_is_closed_again_and_again(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     cluster.target.call("CONFIG", "SET", "timeout", 1)
@@ -144,7 +144,7 @@ def test_a_lost_script_and_a_pool_that_is_closed_again_and_again(options):
     eventually(are_both_named, 90, "the status names both", interval_s=0.5)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_forgotten_pause_and_an_endless_script_on_another_shard(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", busy_reply_threshold=100)
     cluster.third.call("CLIENT", "PAUSE", 600_000, "WRITE")
@@ -173,7 +173,7 @@ def test_only_ordinary_requests_wait_behind_a_blocking_command(options):
     wait_for_finding(options, server, "Waits", cause)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_slow_link_and_connections_that_are_reset(options):
     server = new_server(options)
     server.call("SET", "large", "x" * 400_000)
@@ -195,7 +195,7 @@ def test_a_slow_link_and_connections_that_are_reset(options):
     eventually(are_both_named, 90, "the status names both", interval_s=0.5)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_silent_replica_and_its_synchronisations(options):
     primary = new_server(options, repl_diskless_sync_delay=0, repl_backlog_size="16kb")
     replica = new_server(options, replicaof=[primary.host, primary.port])
@@ -284,7 +284,7 @@ def test_a_stream_and_the_open_files_at_their_limits(options):
     contains(findings(options, server)["Many connections"], "no file descriptor")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_nearly_full_disk(options):
     volume = Volume(megabytes=32)
     server = new_server(options, directory=volume.path, appendonly="yes")
@@ -337,6 +337,7 @@ def test_repeated_failovers_and_a_death(options):
         eventually(lambda: f"The node {former.address} failed" in tool(options.server, "top", successor.address, "--timeout=60"), 60, "", 1)
 
 
+@pytest.mark.extended
 def test_a_restore_a_queue_a_stream_and_a_filter_are_healthy(options):
     source, server = new_server(options), new_server(options, maxmemory="1gb", maxmemory_policy="volatile-lru")
     source.call("DEBUG", "POPULATE", 30_000, "catalog", 100)
@@ -351,6 +352,7 @@ def test_a_restore_a_queue_a_stream_and_a_filter_are_healthy(options):
     contains(findings(options, server)["Flushed keys"], "100% of the reads")
 
 
+@pytest.mark.timed  # the report ranks clients by their time
 def test_the_traffic_of_nodes_is_folded(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no")
     cluster.add_replica(cluster.source)

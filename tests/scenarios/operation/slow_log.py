@@ -4,6 +4,8 @@ import os
 import re
 import subprocess
 
+import pytest
+
 from support.process import Server
 from support.scenario import contains, equal
 from support.slow_disk import SlowDisks
@@ -38,6 +40,7 @@ def test_a_hung_log_file(options):
     equal(disks.calls_of_main_thread(server), before)
 
 
+@pytest.mark.extended
 def test_a_pipe_that_nobody_reads(options):
     server = Server(options.server, enable_debug_command="yes")
     read_end, write_end = os.pipe()

@@ -93,7 +93,7 @@ def info_calls(server):
     return int(server.info("commandstats").get("cmdstat_info", "calls=0").split(",")[0].removeprefix("calls="))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_cluster(options):
     cluster, replicas = zoned_cluster(options)
     source, target, third = cluster.source, cluster.target, cluster.third
@@ -144,7 +144,7 @@ def test_a_cluster(options):
     tool(options.server, "status", target.address, exit_code=3, says="Connection refused")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_flood_costs_the_cluster_nothing_and_a_silent_node_blocks_nothing(options):
     cluster = Shards(options.server, appendonly="no")
     port = open_metrics(cluster.source)

@@ -121,7 +121,7 @@ def test_a_full_cache_grows_and_shrinks_within_its_container(options, value_byte
         assert cluster.connect().ok("DBSIZE") > kept * full
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_maxmemory_always_counts_for_the_whole_cluster(options):
     cluster = Supervisor(options)
 
@@ -155,7 +155,7 @@ def test_the_nodes_divide_the_container_without_maxmemory(options):
     equal((replies[6000], replies[-1].code, group.kills()), (b"OK", "OOM", 0))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_replicas_with_tls_and_a_changed_password(options):
     authority, certificates = Authority(), temporary_directory()
     shutil.copy(authority.certificate, certificates)

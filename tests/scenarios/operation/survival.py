@@ -30,6 +30,7 @@ def set_voters(servers, value):
         server.call("CONFIG", "SET", "cluster-voters", value)
 
 
+@pytest.mark.extended
 def test_four_shards_in_three_zones_by_hand(options):
     cluster = Cluster(options.server, 8, 15_000, appendonly="no", repl_diskless_sync_delay=0)
     primaries, replicas, first = cluster.servers[:4], cluster.servers[4:], cluster.servers[0]

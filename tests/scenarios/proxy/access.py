@@ -81,7 +81,7 @@ def test_tls_and_a_password_through_a_spare(options):
     assert plain.at_end()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_shards_resolve_a_transaction_over_tls(options):
     cluster, spare = secured_shards_and_spare(options.server, timeout_ms=120_000)  # the pause ends within it
     client = connect(spare, tls=cluster.tls)

@@ -229,6 +229,7 @@ def test_undeclared_keys_of_a_slot_that_migrates_key_by_key(options):
     equal((client.read(), client("GET", "{b}gone")), (22, b"1"))
 
 
+@pytest.mark.extended
 def test_wait_covers_the_shards_of_undeclared_keys(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000)
     replicas = [cluster.add_replica(primary) for primary in list(cluster.servers)]
@@ -250,6 +251,7 @@ def test_a_client_side_cache_covers_undeclared_keys(options):
     equal(next_message(cache), [b"invalidate", [C.encode()]])
 
 
+@pytest.mark.extended
 def test_the_undo_of_a_script_causes_no_eviction(options):
     cluster = ProxiedShards(
         options.server, maxmemory="30mb", maxmemory_policy="allkeys-lru", maxmemory_eviction_tenacity=100, appendonly="no"

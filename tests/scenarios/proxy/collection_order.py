@@ -55,6 +55,7 @@ def test_a_scan_continues_in_any_script_on_any_node(options):
                 equal(client(*across(LONG_LOOP + SCAN_LOOP, command, key)), found)
 
 
+@pytest.mark.extended
 @pytest.mark.sanitized
 @pytest.mark.long_form(1, members=100_000)
 def test_listings_have_the_order_of_the_owner(options):

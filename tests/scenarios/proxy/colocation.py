@@ -40,6 +40,7 @@ def documented_node_user():
     return {"user": rules, "masteruser": "node", "masterauth": "secret-of-node", "requirepass": "pw"}
 
 
+@pytest.mark.release
 def test_a_shape_joins_slots_and_keeps_them_together(options):
     authority = Authority()
     tls = authority.client(authority.issue("client"))
@@ -70,6 +71,7 @@ def test_a_shape_joins_slots_and_keeps_them_together(options):
     equal(len(owners_of(EDGES, owner)), 1)
 
 
+@pytest.mark.release
 def test_one_node_switches_it_off_and_a_failed_move_is_repeated_later(options):
     cluster = ShapedCluster(options.server, 2, 0, cluster_node_timeout=15_000)
     entry, other = cluster.add(proxy_port=free_port()), cluster.add(cluster_colocate_slots="no")
@@ -87,6 +89,7 @@ def test_one_node_switches_it_off_and_a_failed_move_is_repeated_later(options):
     eventually(lambda: len(owners_of(EDGES, entry)) == 1, 120, "the slots are together", interval_s=0.2)
 
 
+@pytest.mark.release
 def test_status_advises_and_one_command_moves_the_slots(options):
     cluster = ProxiedShards(options.server)
     replica, address = cluster.add_replica(cluster.third), cluster.source.address

@@ -211,6 +211,7 @@ def test_a_write_that_waits_for_a_migration_outlives_its_connection(options):
     eventually(lambda: observer("GET", "b") == b"2")
 
 
+@pytest.mark.extended
 def test_info_counts_the_replicas_that_every_shard_has(options):
     cluster = ProxiedShards(options.server)
     client = connect(cluster.source)

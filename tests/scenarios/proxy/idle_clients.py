@@ -64,7 +64,7 @@ def test_an_idle_client_keeps_its_state(options):
     assert victim.at_end()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_wait_after_a_pause_covers_exactly_the_writes_of_its_client(options):
     cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=120_000)
     replica = cluster.add_replica(cluster.source)

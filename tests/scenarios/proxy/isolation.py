@@ -62,7 +62,7 @@ def test_queries_keep_the_total_of_running_transfers(options):
     equal(writer("HGET", A, "n"), b"-600")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_query_whose_client_leaves_ends_its_pause(options):
     halted = Halted(options.server)
     halted.begin_mset("new")
@@ -94,6 +94,7 @@ def test_a_locked_key_does_not_expire(options):
     equal((halted.go_on(), server.call("TTL", key)), ([0, 1, 0], -1))
 
 
+@pytest.mark.extended
 def test_a_client_that_does_not_read_holds_no_lock(options):
     cluster = ProxiedShards(options.server)
     client, slow, value = connect(cluster.source), connect(cluster.source), b"x" * (2 << 20)

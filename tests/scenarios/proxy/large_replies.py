@@ -1,10 +1,13 @@
 """Replies that join many keys of all shards."""
 
+import pytest
+
 from support.proxy_port import ProxiedShards, connect
 from support.scenario import equal
 from support.shards import SLOT
 
 
+@pytest.mark.extended
 def test_many_values_are_read_in_slices_and_many_names_need_no_query_memory(options):
     cluster = ProxiedShards(options.server, appendonly="no", enable_debug_command="yes", query_memory_limit="1mb")
     client, count = connect(cluster.source), 20_000

@@ -113,7 +113,7 @@ def test_a_script_on_all_keys_leaves_other_databases_alone(options):
     equal(other.read(), 1)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_long_script_ends_before_a_waiting_request_would_fail(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=5000, busy_reply_threshold=0)
     client = start_endless_script(cluster)

@@ -68,7 +68,7 @@ def observe(options, tags):
     }
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_every_report_names_the_same_commands_and_keys(options):
     on_one_shard, across_shards = observe(options, KEYS[:1]), observe(options, KEYS)
     equal(on_one_shard["commandstats"]["eval"], (2 * ROUNDS, ROUNDS, True))

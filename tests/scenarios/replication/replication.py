@@ -151,7 +151,7 @@ def test_full_sync_with_aof(options):
     full_sync(options, appendonly="yes")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_partial_resync_after_a_cut(options):
     for primary_binary, replica_binary in server_pairs(options):
         primary = Server(primary_binary, repl_diskless_sync_delay=0, repl_backlog_size="4mb").start()
@@ -404,6 +404,7 @@ def test_stale_and_unreachable(options):
         equal(client("GET", "k"), None)
 
 
+@pytest.mark.extended
 def test_nothing_gets_into_the_middle_of_an_rdb(options):
     primary = Server(options.server, repl_diskless_sync_delay=0).start()
     primary.call("SET", "key", os.urandom(30 << 20))

@@ -161,7 +161,7 @@ def test_partial_resync_of_every_type(options):
         kill(primary, replica)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_large_backlog(options):
     """Almost a backlog behind (sixty megabytes in the long form), and still only what is missing goes over the line; then too far."""
     megabytes = 64 if options.long else 16
@@ -240,12 +240,12 @@ def chained(options, kinds):
     kill(first, middle, last)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_chain_with_tessera_in_the_middle(options):
     chained(options, (options.reference, options.server, options.reference))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_chain_with_redis_in_the_middle(options):
     chained(options, (options.server, options.reference, options.server))
 
@@ -393,7 +393,7 @@ def test_output_buffer_limit_of_replicas(options):
             kill(primary, replica)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_output_buffer_limit_during_the_image(options):
     """The stream that waits behind an image counts too."""
     for primary_binary, replica_binary in directions(options):
@@ -445,7 +445,7 @@ def test_slow_replica(options):
             kill(primary, replica)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_replica_leaves_in_the_middle_of_the_image(options):
     """Cut at random places of the image and killed in its midst, with the old data served until the new is whole."""
     for primary_binary, replica_binary in directions(options):
@@ -482,7 +482,7 @@ def test_replica_leaves_in_the_middle_of_the_image(options):
             kill(primary, replica)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_primary_dies_in_the_middle_of_the_image(options):
     for primary_binary, replica_binary in directions(options):
         for diskless in some(options, primary_binary, "yes", "no"):
@@ -508,7 +508,7 @@ def test_primary_dies_in_the_middle_of_the_image(options):
             kill(primary, replica)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_replica_stops_reading_in_the_middle_of_the_image(options):
     """The primary gives it up after repl-timeout; another replica's image is not held up for ever. Redis as primary waits without
     end for one that takes nothing of a disk-based image, so here it is only the replica."""
@@ -545,7 +545,7 @@ def test_replica_stops_reading_in_the_middle_of_the_image(options):
         no_image_left(primary)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_field_expiry_and_a_redis_that_does_not_know_it(options):
     """Redis 7.0 gets such hashes without expiries, and deletes fields when their Tessera primary says so; nothing else suffers."""
     for diskless in ("no", "yes"):
@@ -607,7 +607,7 @@ def test_field_expiry_and_a_redis_that_does_not_know_it(options):
         kill(primary, between, direct, behind, target)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_keys_that_run_out(options):
     """Expiry is the primary's word, before, during and after the image, also over the promotion of the replica."""
     for primary_binary, replica_binary in directions(options):
@@ -636,7 +636,7 @@ def test_keys_that_run_out(options):
         replica.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_restart_of_either_with_everything(options):
     """The replica comes back and goes on where it was; the primary comes back from its file and is followed again."""
     for primary_binary, replica_binary in directions(options):

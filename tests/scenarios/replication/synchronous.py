@@ -383,7 +383,7 @@ def test_only_an_in_sync_replica_is_elected(options):
     eventually(lambda: group.primary().call("GET", "key") == b"later", 60, ignore=(OSError, ReplyError))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_restarted_primary_shows_only_what_is_committed(options):
     group, primary, (replica,) = synchronous_group(options, witnesses=1, appendonly="yes", appendfsync="always")
     configure(group.nodes, "cluster-replica-no-failover", "yes")

@@ -53,7 +53,7 @@ def read(server, key):
     return eventually(lambda: [server.call("GET", key)], 60, ignore=NOT_READY)[0]
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.parametrize("shard", [in_cluster, in_group])
 def test_a_replica_that_lacks_a_database_is_not_elected(options, shard):
     primary, replica = shard(options, appendonly="yes", cluster_replica_validity_factor=0)

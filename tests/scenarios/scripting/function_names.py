@@ -67,7 +67,7 @@ def test_restore_moves_a_name_between_libraries(options):
         equal((memory["number_of_functions"], memory["used_memory_functions"]), ("1", str(len(library("c", "f")))))
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_slot_migration_from_redis_refuses_a_name_that_is_taken(options):
     redis = program_from("TESSERA_REDIS_8")
     for name, outcome, callee in (("a", "success", "a.f"), ("b", "failed", "b.F")):

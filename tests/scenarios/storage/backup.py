@@ -117,6 +117,7 @@ def fill_slot(server, tag, count):
     return values
 
 
+@pytest.mark.threads
 def test_open_slots_in_both_directions(options):
     cluster = new_cluster(options.server)
     source, target = cluster.source, cluster.target
@@ -190,6 +191,7 @@ def move_and_wait(cluster):
     cluster.source, cluster.target = cluster.target, cluster.source
 
 
+@pytest.mark.extended
 def test_keys_move_between_the_snapshots(options):
     """Each time, snapshots that merely start together would miss the keys that move."""
     cluster = new_cluster(options.server)
@@ -268,7 +270,7 @@ def test_every_key_once_while_a_slot_keeps_moving(options):
     print(f"{len(paths)} backups during {mover.moves} moves")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_files_of_redis_and_valkey(options):
     cluster = new_cluster(options.reference)
     expected = {**fill_slot(cluster.source, "b", 20), **fill_slot(cluster.target, "c", 20)}
@@ -293,7 +295,7 @@ def test_files_of_redis_and_valkey(options):
             equal(server.call("HPEXPIRETIME", "fields", "FIELDS", 1, "a"), [FAR_MS])
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_bad_files_and_targets_change_nothing(options):
     server = new_server(options)
     fill_bytes(server, 200)

@@ -94,7 +94,7 @@ def test_an_encrypted_backup_leaves_no_plain_data(options, monkeypatch):
     assert target.call("GET", "key") == secret
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.skipif(not shutil.which("rclone"), reason="rclone is not installed")
 def test_a_versioned_bucket_with_kms(options, monkeypatch):
     endpoint, objects = start_strict_bucket()

@@ -42,7 +42,7 @@ def filled(binary, megabytes, **options):
     return server
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 def test_kill_9_in_the_middle_of_disk_work(options):
     chance = random.Random(options.seed)

@@ -129,7 +129,7 @@ def test_full_tmpfs(options):
     on_full_volume(options, "tmpfs", "everysec")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 def test_full_ext4_in_a_cluster(options):
     on_full_volume(options, "ext4", "always", cluster_enabled="yes")
@@ -264,7 +264,7 @@ def test_file_system_gives_up(options):
     server.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_volume_disappears(options):
     volume = Volume("tmpfs", 32)
     server = server_on(options, volume.path, appendonly="yes", appendfsync="always", save="1 1").start()
@@ -396,7 +396,7 @@ def damaged(chance, contents):
     return contents[:at] + bytes([contents[at] ^ mask]) + contents[at + 1 :], f"byte {at} of {len(contents)} xor {mask}"
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.seeded
 def test_damaged_files(options):
     """Each start is right, a beginning, or an error with the file and the place."""

@@ -143,6 +143,7 @@ def test_a_cluster(options):
         print(f"    {writer.report()}")
 
 
+@pytest.mark.extended
 def test_with_files(options):
     for log in ("no", "yes"):
         old = Server(options.reference, save="900 1", appendonly=log).start()

@@ -246,6 +246,7 @@ def test_what_has_no_type_here(options):
         contains(str(refused), f'"points" holds {kind}')
 
 
+@pytest.mark.release
 def test_replicas_that_do_not_know(options):
     """Redis 7 follows a stream with messages of producers, in transactions too. It cannot follow while there are arrays."""
     primary, replica = Server(options.server).start(), Server("redis-server").start()
@@ -278,7 +279,7 @@ def after_migration(held):
 
 def test_leaving_a_primary(options):
     """CLUSTER REPLICATE NO ONE, as in Valkey: the replica becomes an empty primary, and its old one keeps everything."""
-    cluster = Cluster(options.server, 1, 5000)
+    cluster = Cluster(options.server, 1)
     primary = cluster.servers[0]
     primary.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     replica = cluster.add_server(options.server)
@@ -294,9 +295,10 @@ def test_leaving_a_primary(options):
     equal(primary.call("GET", "k"), b"v")
 
 
+@pytest.mark.release
 def test_resharding(options):
     """redis-cli --cluster reshard moves slots from nodes of either kind to the other."""
-    cluster = Cluster(options.reference, 1, 5000)
+    cluster = Cluster(options.reference, 1)
     old = cluster.servers[0]
     old.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     new = cluster.add_server(options.server)

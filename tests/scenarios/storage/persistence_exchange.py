@@ -144,6 +144,7 @@ def test_every_type_in_an_rdb(options):
                 second.kill()
 
 
+@pytest.mark.extended
 def test_every_type_in_an_aof(options):
     rows, families = types_known_to_both(options)
     for seed, (writer, reader) in enumerate(both_ways(options)):
@@ -242,7 +243,7 @@ def test_aof(options):
             second.kill()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_aof_cut_at_a_moment(options):
     """aof-timestamp-enabled: redis-check-aof takes back what came later than a time, and everybody loads the file."""
     for writer, reader in both_ways(options):

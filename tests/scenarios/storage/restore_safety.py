@@ -122,6 +122,7 @@ def test_a_synchronous_replica_has_just_stopped(options):
         equal(eventually(lambda: [group.primary().call("GET", "{b}precious")], 30, ignore=(OSError, ReplyError)), [b"1"])
 
 
+@pytest.mark.extended
 def test_rights_that_cover_only_a_part(options):
     source, target = new_server(options), precious(new_server(options, proto_max_bulk_len="1mb"))
     send(source, [*(("SET", f"shop:{i}", i) for i in range(50)), ("SET", "blog:1", 1)])
@@ -163,6 +164,7 @@ def test_memory_for_keys_and_indexes(options):
     refused(options, backup(options, source), precious(target), "with the search indexes")
 
 
+@pytest.mark.extended
 def test_values_and_functions_that_the_target_cannot_load(options):
     source, redis = new_server(options), precious(Server(options.reference).start())
     source.call("BF.ADD", "filter", "item")
@@ -186,6 +188,7 @@ def test_the_targets_own_file(options):
     equal(server.call("GET", "{b}precious"), b"1")
 
 
+@pytest.mark.extended
 def test_compaction_rules_across_slots(options):
     source = new_server(options)
     pairs = [*((f"raw:{i}", f"sum:{i}") for i in range(30)), ("{t}raw", "{t}sum"), ("ended", "deleted")]
@@ -227,6 +230,7 @@ def test_two_snapshots_of_one_server(options):
     restore(options, new, target, saved(other, old), "--overwrite", says="which come from the first")
 
 
+@pytest.mark.extended
 def test_parts_of_a_backup(options):
     cluster, target = new_cluster(options.server), precious(new_server(options))
     for node, tag in zip(cluster.servers, "bca"):

@@ -191,7 +191,7 @@ def test_saves_and_rewrites_do_not_stop_clients(options, disks):
     equal(server.start().call("GET", "k"), b"4")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_save_gets_an_error_if_the_disk_stays_hung(options, disks, tmp_path):
     server = standalone(options, disks, appendonly="no", enable_debug_command="yes", enable_protected_configs="yes")
     server.call("SET", "k", 1)
@@ -240,6 +240,7 @@ def test_power_fails_during_a_rewrite_on_a_slow_disk(options, disks, appendfsync
         equal(log, [str(number).encode() for number in range(acknowledged if appendfsync == "always" else len(log))])
 
 
+@pytest.mark.extended
 def test_the_loop_of_a_cluster_node_leaves_files_to_other_threads(options, disks):
     cluster = Shards(options.server, prefix=disks.prefix, save="3600 1")
     before = {server: disks.calls_of_main_thread(server) for server in cluster.servers}
@@ -341,6 +342,7 @@ def test_a_flush_survives_a_shutdown_without_a_save(options, disks, next_command
     equal(server.start().call("GET", "old"), None)
 
 
+@pytest.mark.extended
 def test_a_replica_that_starts_during_a_save_continues_its_stream(options, disks):
     cluster = Shards(options.server, prefix=disks.prefix, appendonly="yes", target_sync_replicas=-1, min_sync_replicas=0)
     primary, replica = cluster.source, cluster.add_replica(cluster.source)
@@ -354,7 +356,7 @@ def test_a_replica_that_starts_during_a_save_continues_its_stream(options, disks
     equal(primary.info("stats")["sync_full"], "1")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_replica_with_a_hung_aof_stays_within_its_container(options, disks):
     group = MemoryGroup(64 << 20)
     primary = Server(options.server, repl_diskless_sync_delay=0).start()

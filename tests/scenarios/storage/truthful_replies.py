@@ -46,6 +46,7 @@ def test_a_flush_survives_a_kill(options, flush):
     check_flush(disks, [server], server.client(), FLUSHES[flush])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("flush", FLUSHES)
 def test_a_flush_through_the_proxy_survives_a_kill(options, flush):
     disks = SlowDisks()
@@ -80,7 +81,7 @@ def test_a_held_reply_still_waits_for_the_disk(options, change):
     equal(server.start().call("GET", "held"), b"1")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_held_reply_fails_if_the_disk_stays_hung(options):
     disks = SlowDisks()
     for _, writer in [change_during_a_write(options, disks, change) for change in CHANGES]:

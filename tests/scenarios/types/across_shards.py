@@ -108,7 +108,7 @@ class Asker(Background):
                         self.complete.add(position)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 @pytest.mark.long_form(5, moves=100)
 def test_every_query_is_complete_or_fails(options):
     cluster = Shards(options.server, node_timeout_ms=60_000, search_timeout=0, appendonly="no", save="")
@@ -242,6 +242,7 @@ class Mover(Background):
             move_slot(self.cluster.target, self.cluster.source, self.atomically, batch=20)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("atomically", [False, True])
 def test_dropindex_deletes_all_documents_while_slots_move(options, atomically):
     cluster = Shards(options.server, search_timeout=0, appendonly="no")
@@ -327,7 +328,7 @@ def records(server):
     return [name for name in server.call("FT._VERSIONS", "", "no digest")[::2] if not name.startswith(b"\0")]
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_dropped_indexes_are_forgotten_when_all_nodes_know(options):
     cluster = Shards(options.server, node_timeout_ms=60_000, appendonly="no", save="")
     first, second, third = cluster.servers

@@ -104,7 +104,7 @@ def test_truncated_payloads_are_refused(options):
         equal([reply for reply in replies if not reply.startswith(b"ERR Bad data format")], [], sample.KEY)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_files_hold_the_same(options):
     for settings in ({"save": "900 1"}, {"appendonly": "yes"}, {"appendonly": "yes", "aof_use_rdb_preamble": "no"}):
         server = Server(options.server, **DEBUG, **settings).start()
@@ -134,7 +134,7 @@ def test_a_snapshot_ignores_later_changes(options):
     equal(digest(server.start()), expected)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_replicas_hold_the_same_while_memory_is_compacted(options):
     primary = Server(options.server, compaction_stress="yes", value_compression="yes", value_compression_stress="yes", **DEBUG).start()
     fill(options, primary)
@@ -165,7 +165,7 @@ def test_a_replica_without_the_type_cannot_follow(options):
     eventually(lambda: link_is_up(replica) and replica.call("GET", "plain") == b"1", 60, "it follows again")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_both_kinds_of_slot_migration(options):
     shards = Shards(options.server, **DEBUG)
     replica = shards.add_replica(shards.target)

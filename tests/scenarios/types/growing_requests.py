@@ -249,6 +249,7 @@ def test_a_search_on_a_worker_evicts_no_key(options):
     equal(evicted_keys(client), 0)
 
 
+@pytest.mark.release
 def test_the_rows_of_a_refused_query_evict_no_key(options):
     """Another thread frees them. The allocator rounds values of this size up by almost a quarter."""
     server = Server(options.server, maxmemory_policy="allkeys-lru").start()

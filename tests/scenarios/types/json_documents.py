@@ -265,7 +265,7 @@ def test_a_write_copies_little_of_a_large_document(options):
         equal(client("JSON.GET", "copy:0"), text.encode())
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_a_document_above_8_megabytes_moves_and_is_rewritten(options):
     text = compact(records(12_000)).encode()
     assert len(text) > 9_000_000

@@ -71,6 +71,7 @@ def test_cursors_share_a_limit_and_end_with_their_index(options):
     equal(client.info("memory")["mem_queries"], "0")
 
 
+@pytest.mark.extended
 def test_buffers_of_readers_evict_nothing(options):
     server, client = start(options, maxmemory_policy="allkeys-lru")
     fill_hashes(client)
@@ -207,6 +208,7 @@ def test_a_scan_pauses_at_maxmemory(options):
     equal(client.ok("KEYS", "*"), [b"other"])
 
 
+@pytest.mark.extended
 def test_a_scan_in_a_cache_goes_on(options):
     _, client = start(options, maxmemory_policy="allkeys-lru")
     fill_texts(client)

@@ -48,6 +48,7 @@ def test_long_and_many_series(options):
 
 
 @pytest.mark.extended
+@pytest.mark.threads
 def test_a_query_by_label_shows_one_moment(options):
     server = Server(options.server).start()
     writer, count = server.client(), 10000

@@ -231,7 +231,7 @@ def count_iterations(client, *command):
     return reply, int(parse_info(after)["eventloop_cycles"]) - int(parse_info(before)["eventloop_cycles"])
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_every_long_step_is_sliced(options):
     """Each command has one step of 20 ms or more on a fast machine, and little other work."""
     _, client = start(
@@ -263,6 +263,7 @@ def test_every_long_step_is_sliced(options):
             equal(late, b"Timeout limit was reached")
 
 
+@pytest.mark.extended
 def test_documents_that_are_deleted_during_a_query_give_no_empty_rows(options):
     server, client = start(options, "SCHEMA n NUMERIC")
     other, documents = server.client(), range(5000)
@@ -278,6 +279,7 @@ def test_documents_that_are_deleted_during_a_query_give_no_empty_rows(options):
     assert {int(row[1]) for row in rows} >= set(documents[1::2])
 
 
+@pytest.mark.extended
 def test_many_documents_go_in_slices(options):
     server, client = start(options, "PREFIX 1 d SCHEMA n NUMERIC", appendonly="yes")
     other = server.client()
@@ -430,7 +432,7 @@ def test_definitions_in_a_file_of_redis(options):
     assert "skipped" not in server.log()
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_replies_recorded_from_redis(options):
     replay, server = outside_file("TESSERA_SEARCH_ANSWERS", "replay.py"), Server(options.server, search_timeout=0).start()
     for family in ("search_sortby", "tag_escaped_special_chars", "bad_numeric_data", "text_search_fuzzy"):

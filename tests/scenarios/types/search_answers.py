@@ -413,7 +413,7 @@ def test_answers(options, shards):
             check(db)
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_use_keeps_a_temporary_index(options):
     db = Deployment(*Shards(options.server).servers)
     for name, seconds in {"read": 4, "a": 4, "b": 4, "watched": 6}.items():

@@ -41,6 +41,7 @@ def test_redisvl_semantic_cache(options):
     across_restart(options, python("semantic_cache.py"), "no")
 
 
+@pytest.mark.release
 def test_redis_om(options):
     across_restart(options, python("object_mapper.py"), "yes")
 
@@ -50,5 +51,6 @@ def test_langchain_vector_store(options):
     across_restart(options, node("langchain.js"), "yes")
 
 
+@pytest.mark.release
 def test_langgraph_checkpoints(options):
     across_restart(options, node("langgraph.js"), "no")

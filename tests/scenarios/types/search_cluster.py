@@ -116,7 +116,7 @@ def test_answers_like_one_server(options):
     eventually(lambda: [server.call("DBSIZE") for server in cluster.servers] == [0] * 4, 30, "the documents are deleted")
 
 
-@pytest.mark.extended
+@pytest.mark.release
 def test_definitions_reach_every_node(options):
     cluster = Shards(options.server, node_timeout_ms=2000, appendonly="yes", cluster_require_full_coverage="no")
     first, second, third = cluster.servers
@@ -231,6 +231,7 @@ def test_large_cursor_follows_its_documents(options):
     equal(read_all(whole), [*((n, b"old") for n in range(12_498)), (12_499, b"new")])
 
 
+@pytest.mark.extended
 def test_definitions_go_with_the_last_flush(options):
     cluster = Shards(options.server, search_timeout=0)
     primaries = first, second, third = list(cluster.servers)
@@ -289,6 +290,7 @@ def test_many_documents_on_other_shards(options):
     equal([(server.call("DBSIZE"), server.call("FT._LIST")) for server in cluster.servers], [(0, [])] * 3)
 
 
+@pytest.mark.extended
 def test_with_tls_and_users(options):
     authority = Authority()
     context, clients = authority.client(authority.issue("client")), []

@@ -12,7 +12,7 @@ CHANGES = [
 
 
 def shop(options):
-    server = Server(options.server).start()
+    server = Server(options.server, search_timeout=0).start()
     for command in ["FT.CREATE orders PREFIX 1 shop: SCHEMA t TAG", "FT.CREATE posts PREFIX 1 blog: SCHEMA t TAG", "FT.ALIASADD sales orders",
                     "FT.ALIASADD old orders", "HSET shop:1 t a"]:  # fmt: skip
         server.call(*command.split())

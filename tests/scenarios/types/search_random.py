@@ -37,6 +37,7 @@ def test_hashes(options):
     on_one_server(options, "HASH")
 
 
+@pytest.mark.extended
 @pytest.mark.seeded
 def test_json_documents(options):
     on_one_server(options, "JSON")

@@ -7,6 +7,8 @@ import math
 import random
 import struct
 
+import pytest
+
 from support.all_types import wait_until_caught_up
 from support.process import Server
 from support.scenario import equal
@@ -44,6 +46,7 @@ def test_cuckoo_replies_and_formats(options):
         equal(client("CF.EXISTS", "copy", "item1"), 1)
 
 
+@pytest.mark.extended
 def test_a_cuckoo_filter_misses_nothing_and_errs_within_its_bound(options):
     with connect(options) as client:
         for capacity, bucket_size in ((16384, 2), (16384, 4), (2048, 2)):

@@ -161,6 +161,7 @@ def test_queries_by_label_cover_the_cluster(options):
         contains(client("TS.QUERYINDEX", "all=yes").decode(), "TRYAGAIN")
 
 
+@pytest.mark.extended
 def test_a_slowly_changing_series_needs_at_most_two_bytes_per_sample(options):
     chance, tenths, samples = random.Random(2), 200, []
     for second in range(50_000):
