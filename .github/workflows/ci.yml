@@ -32,5 +32,15 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: echo 28 >/proc/sys/vm/mmap_rnd_bits # with more, the ThreadSanitizer of GCC 12 cannot start
+      - run: echo 28 >/proc/sys/vm/mmap_rnd_bits # ThreadSanitizer supports no more
       - run: .ci/run
+
+  gcc: # .ci/run compiles with Clang, but the image and the package use GCC
+    needs: checks
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    container: debian:bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - run: conf/install-packages build
+      - run: TESSERA_WERROR=ON cmake --preset release && conf/with-jemalloc cmake --build build/release --target tessera-server
