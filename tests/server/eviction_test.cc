@@ -141,6 +141,19 @@ TEST_F(EvictionTest, VolatilePoliciesNeverTakeOtherKeys) {
   }
 }
 
+TEST_F(EvictionTest, VolatilePoliciesSpareACandidateThatHasLostItsExpiry) {
+  Set("maxmemory-policy", "volatile-lru");
+  Fill(0, kKeys, "EX 1000");
+  LimitTo(-1000);
+  RunSteps();  // this leaves candidates in the pool
+  server.options.mutable_config().maxmemory = 0;
+  Fill(0, kKeys);
+  Fill(kKeys, kKeys + 10, "EX 1000");
+  LimitTo(-100'000);
+  RunSteps();
+  EXPECT_EQ(Count(0, kKeys), kKeys);
+}
+
 TEST_F(EvictionTest, RandomPolicyTakesFromAllDatabases) {
   Set("maxmemory-policy", "allkeys-random");
   Fill(0, kKeys);

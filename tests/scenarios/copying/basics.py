@@ -31,7 +31,6 @@ def two_servers(options, **of_source):
 
 
 @pytest.mark.threads
-@pytest.mark.extended
 @pytest.mark.sanitized
 def test_everything_goes_from_a_server_through_a_cluster_to_a_group(options):
     server, cluster = new_server(options), EqualShards(options.server, 2, cluster_databases=4)

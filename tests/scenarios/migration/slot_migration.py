@@ -49,7 +49,6 @@ def move(source, target, *ranges):
     )
 
 
-@pytest.mark.extended
 def test_all_keys_move_and_replicas_have_them(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes", enable_debug_command="yes")
     cluster.create(replicas=1)
@@ -77,7 +76,6 @@ def test_all_keys_move_and_replicas_have_them(options):
     cluster.wait_until_replicas_have_all()
 
 
-@pytest.mark.extended
 def test_writes_go_on_while_slots_go_to_and_fro(options):
     cluster = Cluster(options.server, 6, node_timeout_ms=15_000, appendonly="yes")
     cluster.create(replicas=1)

@@ -229,7 +229,6 @@ def test_undeclared_keys_of_a_slot_that_migrates_key_by_key(options):
     equal((client.read(), client("GET", "{b}gone")), (22, b"1"))
 
 
-@pytest.mark.extended
 def test_wait_covers_the_shards_of_undeclared_keys(options):
     cluster = ProxiedShards(options.server, node_timeout_ms=120_000)
     replicas = [cluster.add_replica(primary) for primary in list(cluster.servers)]

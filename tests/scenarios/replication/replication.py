@@ -209,6 +209,21 @@ def test_chain_of_replicas(options):
             server.kill()
 
 
+def test_a_former_primary_that_is_ahead_resyncs_fully(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0, **SILENT).start()
+    heir = replica_of(options.server, primary.port, **SILENT)
+    eventually(lambda: link_is_up(heir), 60, "link up")
+    fill(primary, 10)
+    same_data(primary, heir)
+    heir.call("REPLICAOF", "NO", "ONE")
+    primary.call("SET", "diverged", 1)
+    fill(heir, 200)  # so that its backlog holds the offset of the former primary
+    primary.call("REPLICAOF", "127.0.0.1", heir.port)
+    eventually(lambda: link_is_up(primary), 60, "the former primary follows the heir")
+    equal((heir.info("stats")["sync_partial_ok"], heir.info("stats")["sync_full"]), ("0", "1"))
+    same_data(heir, primary)
+
+
 def test_sibling_resyncs_partially_with_a_promoted_replica(options):
     for first, second in server_pairs(options):
         primary = Server(first, repl_diskless_sync_delay=0, **SILENT).start()

@@ -50,7 +50,6 @@ def strings_in(options, path):
     return held
 
 
-@pytest.mark.extended
 def test_everything_survives_from_server_to_cluster_to_group(options):
     server = new_server(options)
     fill_with_everything(server)
