@@ -114,6 +114,7 @@ def test_a_stalled_replica_does_not_overfill_a_container(options):
         eventually(lambda: client("SET", "last", "v") == b"OK", 120, "writes are accepted")
 
 
+@pytest.mark.timed  # on a busy machine, the kernel can kill the server before it refuses writes
 def test_flushed_data_that_a_snapshot_holds_does_not_overfill_a_container(options):
     server = Server(options.server, prefix=MemoryGroup(64 * MB).prefix(), rdb_key_save_delay=100_000, **DEBUG).start()
     with server.client() as client:
