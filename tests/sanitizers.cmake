@@ -4,7 +4,7 @@ add_link_options(-fsanitize=${TESSERA_SANITIZE})
 add_compile_definitions(XXH_NO_INLINE_HINTS)  # with little optimisation, GCC cannot inline what xxHash forces it to
 add_compile_options(-fvisibility-inlines-hidden)  # or a test's unoptimised copies would replace those of the shared libraries
 
-# These options shorten the build of the server's upper libraries, the tools and the tests. The parsers and the store do not get them.
+# These options shorten the build of the server's upper libraries, the tools and the tests. The lower libraries do not get them.
 if(TESSERA_SANITIZE STREQUAL thread)
   set(cheaper_sanitizing -O0)  # few tests run with this build
 else()
