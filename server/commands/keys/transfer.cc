@@ -46,7 +46,9 @@ void Dump(CommandContext& ctx) {
   const EntryRef entry = ctx.Find(ctx.argv[1]);
   if (!entry) return ctx.reply.Null();
   if (Offloaded(ctx, WorkOfDump(entry))) return;
+  constexpr size_t kSmallPayloadBytes = 512;  // growing to this size would take six allocations
   std::string payload;
+  payload.reserve(kSmallPayloadBytes);
   persistence::DumpWriter dump(&payload, ctx.config.rdbcompression);
   dump.SetBackLengths(ConfiguredBackLengths(ctx.config));
   TellEntry(entry, {}, dump);
