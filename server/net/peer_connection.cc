@@ -98,7 +98,10 @@ void PeerConnection::RestartStallTimer() {
   if (stall_timeout_ms_ == 0 || !*open_ || (was_established_ && awaited_.empty())) return;
   stall_timer_ = reactor_.After(stall_timeout_ms_, [this, open = open_, number = timer_number_, unsent = pending()] {
     if (!*open || number != timer_number_) return;
-    if (pending() < unsent) return RestartStallTimer();  // a large request is still being sent
+    // The kernel takes a small request at once, even if the peer reads nothing.
+    constexpr size_t kSmallRequestBytesMax = 16 << 10;
+    const bool has_sent_more = unsent > kSmallRequestBytesMax && pending() < unsent;
+    if (has_sent_more) return RestartStallTimer();
     stalled_ = true;
     Fail("the peer stopped responding");
   });

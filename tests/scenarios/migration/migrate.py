@@ -84,11 +84,11 @@ def test_silent_and_dead_targets(options):
         equal(migrate(here, target, "k", options=["COPY"]), b"OK")
         target.stop()
         start = time.monotonic()
-        here.send("MIGRATE", "127.0.0.1", target.port, "k", 0, 700, "REPLACE")
+        here.send("MIGRATE", "127.0.0.1", target.port, "k", 0, 2000, "REPLACE")
         equal(bystander("GET", "k"), b"v")
         assert not select.select([here.socket], [], [], 0)[0], "the bystander waited for MIGRATE"
         equal(here.read(), b"IOERR error or timeout reading to target instance")
-        assert 0.6 < time.monotonic() - start < 5
+        assert 1.9 < time.monotonic() - start < 3.9, "MIGRATE waits for its timeout once"
         equal(here("GET", "k"), b"v")
         target.cont()
         # A kept connection whose other end went away meanwhile is noticed and replaced.
