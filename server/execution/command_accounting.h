@@ -22,7 +22,7 @@ namespace tessera {
 // The number of features that must see each command of `client` separately. NotifyObservers is called only
 // if there are any, and a read run starts only if there are none. A new observer therefore cannot miss the commands of
 // a run: it receives nothing at all until it is counted here.
-inline int CountCommandObservers(const Services& services, const Session& client) {
+[[gnu::always_inline]] inline int CountCommandObservers(const Services& services, const Session& client) {
   return int{client.tracking != nullptr} + int{!services.monitors.empty()} + int{services.key_usage.wanted()} +
          int{services.client_limits.on()};
 }

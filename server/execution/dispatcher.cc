@@ -137,8 +137,9 @@ inline Dispatcher::ReplyStart Dispatcher::StartReply(const Session& session) con
 // The state of a client's request between the steps of Execute.
 struct Dispatcher::Request {
   // Without a constructor, the compiler would first fill the whole struct with zeros.
-  Request(Session& client, Argv words, int64_t now_ms, ReadRun* read_run, int64_t now_us, CommandTable::Result found)
-      : session(client), argv(words), wall_ms(now_ms), run(read_run), begin_us(now_us), command(found) {}
+  // The lookup writes straight into `command`, because a copy of its fresh result would stall the processor.
+  Request(Session& client, Argv words, int64_t now_ms, ReadRun* read_run, int64_t now_us, const CommandTable& table)
+      : session(client), argv(words), wall_ms(now_ms), run(read_run), begin_us(now_us), command(table.Find(words)) {}
 
   Session& session;
   Argv argv;
@@ -164,7 +165,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   const bool alone = !unit_.under_way();
   if (alone) services_.keyspace.SetNow(wall_ms);
   if (services_.client_limits.on() && services_.client_limits.Check(session)) return Outcome::kDone;
-  Request request(session, argv, wall_ms, run, last_us_, services_.commands.Find(argv));
+  Request request(session, argv, wall_ms, run, last_us_, services_.commands);
   Outcome outcome = Outcome::kDone;
   if (ExecutableRow(request.command, argv.size()) == nullptr) [[unlikely]] {
     TrackReply(request);
@@ -228,7 +229,7 @@ Dispatcher::Outcome Dispatcher::Execute(Session& session, std::span<const std::s
   const int64_t propagated = stream_.command_bytes();
   session.executing = true;
   unit_.Begin();
-  Call(session, session, session.reply, row, request.argv, request.wall_ms,
+  Call(session, session, session.reply, request.argv, row, request.wall_ms,
        request.command.parent == nullptr ? request.run : nullptr);
   unit_.End();
   if (CountsSlots()) [[unlikely]]
@@ -437,7 +438,7 @@ void Dispatcher::Queue(Session& session, const CommandRow& row, std::span<const 
                                                   int64_t wall_ms) {
   ValueWaits::Values values;
   const std::string_view error = services_.value_waits->ReadNow(session.db, row, argv, values);
-  if (error.empty()) return Call(session, client, reply, row, argv, wall_ms);
+  if (error.empty()) return Call(session, client, reply, argv, row, wall_ms);
   RejectCommand(services_, session, &row, reply, error);
 }
 
@@ -446,11 +447,11 @@ void Dispatcher::CallNested(const Nested& nested, const CommandRow& row, std::sp
   const ExecutionUnit::Nesting nesting(unit_);
   if (services_.value_waits != nullptr) [[unlikely]]
     return CallWithValues(nested.script, nested.caller, nested.reply, row, argv, wall_ms);
-  Call(nested.script, nested.caller, nested.reply, row, argv, wall_ms);
+  Call(nested.script, nested.caller, nested.reply, argv, row, wall_ms);
 }
 
-void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
-                      std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run) {
+void Dispatcher::Call(Session& session, Session& client, protocol::ReplyWriter& reply,
+                      std::span<const std::string_view> argv, const CommandRow& row, int64_t wall_ms, ReadRun* run) {
   Stats& stats = services_.stats;
   const int64_t start_us = last_us_;
   const uint64_t changes = reporter_.changes();

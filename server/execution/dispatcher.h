@@ -130,16 +130,16 @@ class Dispatcher {
   Outcome Import(Session& session, std::span<const std::string_view> argv, int64_t wall_ms);
   bool CountsSlots() const;
   void CloseForHttp(Session& session);
-  // `client`: whose doing it is.
-  void Call(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
-            std::span<const std::string_view> argv, int64_t wall_ms, ReadRun* run = nullptr);
+  // `client`: whose doing it is. `argv` comes before `row` so that it is passed in registers, which is faster.
+  void Call(Session& session, Session& client, protocol::ReplyWriter& reply, std::span<const std::string_view> argv,
+            const CommandRow& row, int64_t wall_ms, ReadRun* run = nullptr);
   // With tiering-dir, for a command whose values the gates have not read.
   void CallWithValues(Session& session, Session& client, protocol::ReplyWriter& reply, const CommandRow& row,
                       std::span<const std::string_view> argv, int64_t wall_ms);
   void Call(Session& session, const CommandRow& row, std::span<const std::string_view> argv, int64_t wall_ms) {
     if (services_.value_waits != nullptr) [[unlikely]]
       return CallWithValues(session, session, session.reply, row, argv, wall_ms);
-    Call(session, session, session.reply, row, argv, wall_ms);
+    Call(session, session, session.reply, argv, row, wall_ms);
   }
 
   Services& services_;
