@@ -228,8 +228,9 @@ class PositionSearch {
     uint64_t left = std::min(elements_left(), elements_max);
     if (left == 0) return;
     const uint64_t first = std::exchange(looked_at_, looked_at_ + left);
-    store::PackBuffer wanted;
-    store::AppendPacked(value, &wanted);
+    store::PackBuffer buffer;
+    store::AppendPacked(value, &buffer);
+    const store::PackedBytes wanted = buffer;  // stays in registers during the loop
     const auto look = [&](uint64_t index, const uint8_t* element) {
       return (!store::EqualPacked(element, wanted) || OnMatch(index)) && --left != 0;
     };
@@ -237,8 +238,8 @@ class PositionSearch {
   }
 
   void Reply(protocol::ReplyWriter& reply) const {
-    if (options_.count) reply.Array(static_cast<int64_t>(found_.size()));
-    if (!options_.count && found_.empty()) reply.Null();
+    if (!options_.count) return single_ ? reply.Integer(static_cast<int64_t>(*single_)) : reply.Null();
+    reply.Array(static_cast<int64_t>(found_.size()));
     for (const uint64_t index : found_) reply.Integer(static_cast<int64_t>(index));
   }
 
@@ -249,8 +250,12 @@ class PositionSearch {
       --to_skip_;
       return true;
     }
-    found_.push_back(index);
-    if (static_cast<int64_t>(found_.size()) != options_.count.value_or(1)) return true;
+    if (options_.count) {
+      found_.push_back(index);
+      if (static_cast<int64_t>(found_.size()) != *options_.count) return true;
+    } else {
+      single_ = index;
+    }
     looked_at_ = end_;
     return false;
   }
@@ -258,7 +263,8 @@ class PositionSearch {
   PositionOptions options_;
   int64_t to_skip_;
   uint64_t end_, looked_at_ = 0;
-  std::vector<uint64_t> found_;
+  std::vector<uint64_t> found_;     // with COUNT
+  std::optional<uint64_t> single_;  // without COUNT, which then needs no allocation
 };
 
 void LPos(CommandContext& ctx) {
