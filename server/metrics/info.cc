@@ -27,7 +27,7 @@ void AppendAfterName(const MetricValue& value, std::string& out) {
     end += protocol::WriteUint64(*count, end);
   } else {
     out += ':';
-    out += OneLine(MetricText(value));
+    AppendOneLine(MetricText(value), out);
     end = text;
   }
   *end++ = '\r';
