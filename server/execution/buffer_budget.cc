@@ -274,7 +274,7 @@ void BufferBudget::ScheduleReview(const BufferPolicy::Memory& memory, int64_t be
   review_at_ms_ = end_us / 1000 + (is_urgent ? urgent_ms : kReviewMs);
   wake_up_ = has_waiting ? loop_.After(urgent_ms + 1, [this] { review_at_ms_ = 0; }) : nullptr;
 
-  constexpr int64_t kRestMs = 1000;
+  constexpr int64_t kRestMs = 5000;
   rests_until_ms_ = is_urgent || is_near_ ? 0 : end_us / 1000 + kRestMs;
   rests_until_bytes_ = meter_.Allocated() + kGrowthPerReviewMin;
   reviewed_traffic_ = Traffic(services_.stats);
