@@ -36,6 +36,10 @@ constexpr uint64_t kUnusedPercentMax = 3;
 constexpr int64_t kKeepFewUnusedUs = 10'000'000;
 constexpr uint64_t kIgnoredUnusedBytes = uint64_t{256} << 10;
 
+// Between two checks, a pass may keep emptied pages in this part of the container's free memory.
+constexpr uint64_t kEmptiedPartOfRoom = 8;
+constexpr uint64_t kEmptiedBytesMin = uint64_t{512} << 10;
+
 constexpr int64_t kRetryUsMin = 5'000'000, kRetryUsMax = 600'000'000;
 
 }  // namespace
@@ -64,6 +68,7 @@ Compaction::~Compaction() = default;
   ceiling_ = MemoryCeiling(state);
   freeable_ = state.waste - state.stuck;
   ReleaseUnusedPages(state, now_us);
+  emptied_at_check_ = EmptiedBytes();
   const uint64_t freeable = state.waste - (now_us < retry_us_ ? state.stuck : 0);
   if (pass_ == nullptr && (freeable > ToleratedWaste(state, config_) || config_.compaction_stress))
     StartPass(state, now_us);
@@ -78,6 +83,7 @@ MemoryState Compaction::Measure(int64_t now_us) {
   const uint64_t resident = in_container ? AnonymousResidentBytes() : UINT64_MAX;
   const bool near_limit = in_container && resident > state.container_limit / 100 * kNearLimitPercent;
   if (near_limit) next_check_us_ = now_us + kCheckNearLimitUs;
+  room_ = state.container_limit - std::min(state.container_limit, resident);
   // Measuring takes 0.1 ms. Far from the limit, the allocator's statistics of the last second are good enough.
   state.used = near_limit ? meter_.Measure() : meter_.Estimate();
   const std::optional<HeapWaste> heap = LastHeapWaste();
@@ -111,6 +117,18 @@ void Compaction::ReleaseUnusedPages(const MemoryState& state, int64_t now_us) {
   if (now_us - unused_since_us_ < keep_us) return;
   unused_since_us_ = 0;
   lazy_free_.ReleaseUnusedMemory();
+}
+
+uint64_t Compaction::EmptiedBytes() const {
+  return keyspace_.releasable_bytes() + store::ValueHeapOfProcess().usage().unused;
+}
+
+// A moved block is resident twice until its old pages are returned, and one slice can move tens of megabytes.
+void Compaction::LimitEmptiedPages() {
+  if (EmptiedBytes() < emptied_at_check_ + std::max(room_ / kEmptiedPartOfRoom, kEmptiedBytesMin)) return;
+  keyspace_.ReleasePages();
+  store::ValueHeapOfProcess().ReleaseUnusedPages();
+  emptied_at_check_ = 0;
 }
 
 void Compaction::StartPass(const MemoryState& state, int64_t now_us) {
@@ -161,6 +179,7 @@ int64_t Compaction::RunPass(int64_t begin_us, int64_t length_us) {
   int64_t end_us = 0;
   do {
     more = pass_->Step(kStepBudget);
+    if (container_.limit_bytes != 0) LimitEmptiedPages();
     end_us = MonotonicUs();
   } while (more && !slice.IsOverAt(end_us));
   const store::CompactionPass::Counts after = pass_->counts();

@@ -69,9 +69,17 @@ def grow_values(server, scale=1.0):
     assert "errorstat_OOM" not in server.info("errorstats")
 
 
-def peak_resident_bytes(server):
+def _status_bytes(server, field):
     with open(f"/proc/{server.pid}/status") as file:
-        return next(int(line.split()[1]) * 1024 for line in file if line.startswith("VmHWM"))
+        return next(int(line.split()[1]) * 1024 for line in file if line.startswith(field))
+
+
+def peak_resident_bytes(server):
+    return _status_bytes(server, "VmHWM")
+
+
+def anonymous_bytes(server):
+    return _status_bytes(server, "RssAnon")
 
 
 def is_compact(server):

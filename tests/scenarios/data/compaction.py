@@ -75,6 +75,25 @@ def test_a_full_container_refuses_writes_or_evicts(options):
         server.kill()
 
 
+@pytest.mark.extended
+def test_moving_values_does_not_overfill_a_container(options):
+    """The values move to pages that are not resident, so their old pages must be returned as fast."""
+    group, value, keys = MemoryGroup(400 * MB), b"v" * 30_000, range(3500)
+    server = Server(options.server, prefix=group.prefix(), memory_compaction="no").start()
+    with server.client(timeout_s=120) as client:
+        for key in keys:
+            client.pipeline([("SET", key, value), ("SET", f"gap:{key}", value[:20_000])])
+        client.ok("DEL", *(f"gap:{key}" for key in keys))
+        client.ok("MEMORY", "PURGE")
+        limit = (fragmenting.anonymous_bytes(server) // MB + 9) * MB
+        group.set_limit(limit)
+        eventually(lambda: int(client.info("memory")["container_memory_limit"]) == limit, 30, "the server knows the new limit")
+        client.ok("CONFIG", "SET", "memory-compaction", "yes")
+        eventually(lambda: blocks_moved(server) > len(keys) / 2, 60, "most values have moved")
+        assert all(client("GET", key) == value for key in keys)
+    equal(group.kills(), 0)
+
+
 def refusals(client, commands):
     """Sends one command at a time, since a long pipeline of large values would itself fill the container."""
     errors = [reply for reply in (client(*command) for command in commands) if isinstance(reply, Error)]
