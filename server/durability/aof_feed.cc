@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "server/base/clock.h"
+#include "server/base/move_in_pieces.h"
 #include "server/base/reused_buffer.h"
 #include "server/base/thread.h"
 #include "server/durability/disk_watch.h"
@@ -127,6 +128,20 @@ persistence::Status AofFeed::CheckFileExists() {
 
 // ---- writing ----
 
+// The pipelines of one loop iteration can feed tens of megabytes.
+std::string AofFeed::TakeFront(size_t bytes, size_t capacity) {
+  constexpr size_t kPieceBytes = 1 << 20;
+  std::string front;
+  front.reserve(capacity);
+  MoveInPieces({buffer_.data(), bytes}, kPieceBytes, [&front](std::string_view piece) { front.append(piece); });
+  buffer_.erase(0, bytes);
+  return front;
+}
+
+void AofFeed::GrowBuffer(size_t more_bytes) {
+  buffer_ = TakeFront(buffer_.size(), std::max(2 * buffer_.capacity(), buffer_.size() + more_bytes));
+}
+
 void AofFeed::Attempt::Run() {
   status = bytes.empty() ? persistence::Status() : increment->Append(bytes);
   if (!status.ok()) return;
@@ -187,8 +202,8 @@ void AofFeed::BeginWrite() {
   attempt_.generation = generation_;
   if (switch_ == Switch::kWritingRest) {
     attempt_.next = next_;
-    attempt_.bytes = buffer_.substr(0, switch_at_ - written_);
-    buffer_.erase(0, attempt_.bytes.size());
+    const size_t rest_bytes = std::min<size_t>(switch_at_ - written_, buffer_.size());
+    attempt_.bytes = TakeFront(rest_bytes, rest_bytes);
   } else {
     attempt_.bytes.swap(buffer_);
     attempt_.adds_checksum = std::exchange(wants_checksum_, false);

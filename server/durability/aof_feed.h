@@ -57,6 +57,8 @@ class AofFeed {
 
   // ---- each loop iteration
   void Add(std::string_view bytes) {
+    if (bytes.size() > buffer_.capacity() - buffer_.size()) [[unlikely]]
+      GrowBuffer(bytes.size());
     buffer_.append(bytes);
     fed_ += bytes.size();
   }
@@ -139,6 +141,9 @@ class AofFeed {
   bool has_work() const { return !buffer_.empty() || wants_checksum_ || switch_ == Switch::kWritingRest; }
   // A write to a file that was closed meanwhile also holds up the writes to the new one.
   bool awaits_write() const { return writing_ && increment_ != nullptr; }
+  // Moves the first `bytes` of the buffer to a new string.
+  std::string TakeFront(size_t bytes, size_t capacity);
+  void GrowBuffer(size_t more_bytes);
   void BeginWrite();
   bool StartWriteOnThread();
   bool AwaitWrite(std::chrono::milliseconds limit);

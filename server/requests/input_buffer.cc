@@ -1,11 +1,9 @@
 #include "server/requests/input_buffer.h"
 
-#include <sys/mman.h>
-
 #include <algorithm>
-#include <cstdint>
 #include <utility>
 
+#include "server/base/move_in_pieces.h"
 #include "server/base/reused_buffer.h"
 
 namespace tessera {
@@ -13,23 +11,11 @@ namespace {
 
 // A larger block would not stay in the cache anyway.
 constexpr size_t kSpareBytesMax = 2 << 20;
+constexpr size_t kInputPieceBytes = 2 << 20;
 
 InputBlock NewInputBlock(size_t capacity) {
   if (capacity == 0) return {};
   return {std::make_unique_for_overwrite<char[]>(capacity), capacity};
-}
-
-// Returns the pages of `from` to the system while it copies them, so that a huge request is never resident twice.
-void MoveBytes(std::span<char> from, char* to) {
-  constexpr size_t kPieceBytes = 2 << 20;  // a multiple of every page size
-  constexpr size_t kHugeBytes = 4 * kPieceBytes;
-  const bool is_huge = from.size() >= kHugeBytes;
-  while (!from.empty()) {
-    const size_t bytes = std::min(from.size(), kPieceBytes - reinterpret_cast<uintptr_t>(from.data()) % kPieceBytes);
-    to = std::copy_n(from.data(), bytes, to);
-    if (is_huge && bytes == kPieceBytes) madvise(from.data(), bytes, MADV_DONTNEED);
-    from = from.subspan(bytes);
-  }
 }
 
 }  // namespace
@@ -39,7 +25,9 @@ void InputBuffer::Reserve(size_t capacity, InputBlock& spare) {
   // The whole block counts as this client's memory.
   const bool fits = capacity <= spare.capacity && spare.capacity <= capacity + capacity / 2;
   InputBlock larger = fits ? std::exchange(spare, {}) : NewInputBlock(capacity);
-  MoveBytes({block_.bytes.get(), size_}, larger.bytes.get());
+  char* end = larger.bytes.get();
+  MoveInPieces({block_.bytes.get(), size_}, kInputPieceBytes,
+               [&end](std::string_view piece) { end = std::copy(piece.begin(), piece.end(), end); });
   block_ = std::move(larger);
 }
 
