@@ -212,7 +212,8 @@ void BufferBudget::ChargeSnapshots(BufferHolders& holders, BufferPolicy::Memory&
   // There may be thousands of clients, so they are listed only when it can matter.
   is_near_ = memory.buffers + memory.announced > BufferPolicy::HarmlessBytes(memory);
   is_on_ = is_near_ || services_.config.maxmemory != 0 || services_.container_memory.limit_bytes != 0;
-  limits_sockets_ = memory.sockets != 0 && memory.buffers > BufferPolicy::RoomOf(memory).safe / 2;
+  is_half_used_ = memory.buffers > BufferPolicy::RoomOf(memory).safe / 2;
+  limits_sockets_ = memory.sockets != 0 && is_half_used_;
   BufferHolders holders = is_on_ ? ListHolders(memory, is_near_) : BufferHolders();
   for (const BufferHolder& holder : to_drop_) memory.dropped += holder.bytes;
   std::erase_if(holders, [this](const BufferHolder& holder) {
@@ -269,8 +270,7 @@ void BufferBudget::ScheduleReview(const BufferPolicy::Memory& memory, int64_t be
   const int64_t end_us = MonotonicUs();
   const int64_t urgent_ms = std::clamp((end_us - begin_us) * kTimePerReviewTime / 1000, kUrgentReviewMs, kReviewMs);
   const bool has_waiting = slowing_.any() || claims_.has_waiting();
-  const bool is_urgent =
-      has_waiting || memory.buffers > room_.safe / 2 || (is_on_ && services_.keyspace.has_snapshots());
+  const bool is_urgent = has_waiting || is_half_used_ || (is_on_ && services_.keyspace.has_snapshots());
   review_at_ms_ = end_us / 1000 + (is_urgent ? urgent_ms : kReviewMs);
   wake_up_ = has_waiting ? loop_.After(urgent_ms + 1, [this] { review_at_ms_ = 0; }) : nullptr;
 

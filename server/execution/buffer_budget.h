@@ -31,6 +31,8 @@ class BufferBudget {
   bool is_on() const { return is_on_; }
   // The buffers take a good part of their room.
   bool is_near() const { return is_near_; }
+  // They take half of the room that the container or the machine has for them.
+  bool is_half_used() const { return is_half_used_; }
   // Call it before a request, while is_on(). Returns true if any kind of request may wait now.
   bool MayDelay() {
     if (meter_.Allocated() >= review_at_bytes_) [[unlikely]]
@@ -90,7 +92,7 @@ class BufferBudget {
   BufferPolicy policy_;
   RequestClaims claims_;
   GrowthLedger ledger_;
-  bool is_on_ = false, is_near_ = false, limits_sockets_ = false;
+  bool is_on_ = false, is_near_ = false, is_half_used_ = false, limits_sockets_ = false;
   BufferPolicy::Room room_;
   BufferPolicy::Slowing slowing_;
   uint64_t connection_bytes_max_ = BufferPolicy::kNoLimit;

@@ -60,7 +60,7 @@ bool IsOfLivingClient(const epoll_event& event) {
 void Hear(const epoll_event& event) {
   const bool broken = (event.events & (EPOLLERR | EPOLLHUP)) != 0;
   static_cast<EventLoop::SocketWatcher*>(event.data.ptr)
-      ->OnReady(broken || (event.events & EPOLLIN) != 0, broken || (event.events & EPOLLOUT) != 0);
+      ->OnReady(broken || (event.events & (EPOLLIN | EPOLLRDHUP)) != 0, broken || (event.events & EPOLLOUT) != 0);
 }
 
 class OnceTimer : public Reactor::Timer {
@@ -186,8 +186,8 @@ void EventLoop::RunUntil(const std::function<bool()>& done) {
   while (!stopped_ && !done()) Turn();
 }
 
-bool EventLoop::SocketWatcher::Want(bool read, bool write) {
-  const uint32_t events = (read ? uint32_t{EPOLLIN | EPOLLRDHUP} : 0u) | (write ? EPOLLOUT : 0u);
+bool EventLoop::SocketWatcher::Want(bool read, bool write, bool read_if_ended) {
+  const uint32_t events = (read ? EPOLLIN : 0u) | (read || read_if_ended ? EPOLLRDHUP : 0u) | (write ? EPOLLOUT : 0u);
   if (events == events_) return true;
   const int operation = events_ == 0 ? EPOLL_CTL_ADD : events == 0 ? EPOLL_CTL_DEL : EPOLL_CTL_MOD;
   epoll_event event{.events = events, .data = {.ptr = this}};

@@ -114,7 +114,8 @@ class EventLoop : public Reactor {
     ~SocketWatcher() { Want(false, false); }
     int fd() const { return fd_; }
     // The socket stays open for as long as anything is wanted. False when the system has no room for it.
-    bool Want(bool read, bool write);
+    // With `read_if_ended` alone, the socket counts as readable only when the peer has stopped sending.
+    bool Want(bool read, bool write, bool read_if_ended = false);
 
    private:
     EventLoop& loop_;

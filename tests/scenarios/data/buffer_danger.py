@@ -223,6 +223,32 @@ def test_an_upload_that_has_stopped_delays_no_other(options):
     equal(stopped.read(), b"OK")
 
 
+@pytest.mark.extended
+def test_long_pipelines_outlast_a_pause(options):
+    """Together, they have more bytes than the container has free."""
+    (server, group), writes = cache_in_container(options), [("SET", key, b"x" * 1000) for key in range(1000)]
+    clients = [server.client(timeout_s=120) for _ in range(50)]
+    server.call("CLIENT", "PAUSE", 2000, "WRITE")
+    with ThreadPoolExecutor(len(clients)) as threads:
+        for replies in threads.map(lambda client: client.pipeline(writes, window=len(writes)), clients):
+            equal(set(replies), {b"OK"})
+    equal(group.kills(), 0)
+
+
+@pytest.mark.extended
+def test_a_pause_drops_the_unread_pipeline_of_a_client_that_closes(options):
+    server, _ = cache_in_container(options)
+    queuing, leaving = server.client(), server.client()
+    queuing.pipeline([("MULTI",), *[("SET", "queued", b"x" * 1000)] * 14_000])  # takes most of the room for buffers
+    server.call("CLIENT", "PAUSE", 60_000, "WRITE")
+    leaving.send_raw(encode(["SET", "dropped", b"x" * 1000]) * 20)
+    eventually(lambda: server.info("clients")["blocked_clients"] == "1", 30, "the pipeline waits")
+    leaving.close()
+    eventually(lambda: server.info("clients")["blocked_clients"] == "0", 30, "the server notices the close")
+    server.call("CLIENT", "UNPAUSE")
+    equal(server.call("EXISTS", "dropped"), 0)
+
+
 @pytest.mark.release
 def test_large_requests_outlast_a_pause(options):
     (server, group), value = cache_in_container(options), b"x" * MB
