@@ -128,7 +128,7 @@ persistence::Status AofFeed::CheckFileExists() {
 
 // ---- writing ----
 
-// The pipelines of one loop iteration can feed tens of megabytes.
+// The bytes move in pieces, because the pipelines of one loop iteration can feed tens of megabytes.
 std::string AofFeed::TakeFront(size_t bytes, size_t capacity) {
   constexpr size_t kPieceBytes = 1 << 20;
   std::string front;

@@ -212,7 +212,9 @@ void BufferBudget::ChargeSnapshots(BufferHolders& holders, BufferPolicy::Memory&
   // There may be thousands of clients, so they are listed only when it can matter.
   is_near_ = memory.buffers + memory.announced > BufferPolicy::HarmlessBytes(memory);
   is_on_ = is_near_ || services_.config.maxmemory != 0 || services_.container_memory.limit_bytes != 0;
-  is_half_used_ = memory.buffers > BufferPolicy::RoomOf(memory).safe / 2;
+  const uint64_t budget = BufferPolicy::RoomOf(memory).safe;
+  is_half_used_ = memory.buffers > budget / 2;
+  is_over_budget_ = memory.buffers > budget;
   limits_sockets_ = memory.sockets != 0 && is_half_used_;
   BufferHolders holders = is_on_ ? ListHolders(memory, is_near_) : BufferHolders();
   for (const BufferHolder& holder : to_drop_) memory.dropped += holder.bytes;

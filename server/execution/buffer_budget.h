@@ -31,8 +31,10 @@ class BufferBudget {
   bool is_on() const { return is_on_; }
   // The buffers take a good part of their room.
   bool is_near() const { return is_near_; }
-  // They take half of the room that the container or the machine has for them.
+  // The buffers take half of BudgetBytes().
   bool is_half_used() const { return is_half_used_; }
+  // The buffers exceed BudgetBytes(), or requests still wait for memory.
+  bool is_in_danger() const { return is_over_budget_ || slowing_.any(); }
   // Call it before a request, while is_on(). Returns true if any kind of request may wait now.
   bool MayDelay() {
     if (meter_.Allocated() >= review_at_bytes_) [[unlikely]]
@@ -92,7 +94,7 @@ class BufferBudget {
   BufferPolicy policy_;
   RequestClaims claims_;
   GrowthLedger ledger_;
-  bool is_on_ = false, is_near_ = false, is_half_used_ = false, limits_sockets_ = false;
+  bool is_on_ = false, is_near_ = false, is_half_used_ = false, is_over_budget_ = false, limits_sockets_ = false;
   BufferPolicy::Room room_;
   BufferPolicy::Slowing slowing_;
   uint64_t connection_bytes_max_ = BufferPolicy::kNoLimit;

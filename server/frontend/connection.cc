@@ -39,8 +39,9 @@ namespace {
 constexpr size_t kOutputPause = 32 << 20;
 // A client that cannot go on may have this much input before MustPauseInput pauses it.
 constexpr size_t kInputPause = 1 << 20;
-// The same for a held client when memory is short. Fifty clients that wait for memory must not take fifty megabytes.
-constexpr size_t kInputPauseIfShort = 8 << 10;
+// A held client may have only this much when memory is in danger. Fifty waiting clients must not take fifty megabytes.
+constexpr size_t kInputPauseInDanger = 8 << 10;
+constexpr size_t kBytesPerReadNearDanger = 16 << 10;
 // The input limit of a client that is not logged in. Its requests can pile up only while they are held back.
 constexpr size_t kInputBeforeLoginMax = 1 << 20;
 // The most buffered input that one client may execute in one loop iteration.
@@ -99,12 +100,11 @@ void Connection::PostRead() {
 
 [[gnu::noinline]] void Connection::Watch() {
   if (closed_) return;
-  // Keep reading from blocked clients to detect a disconnect. Otherwise BLPOP could pop an element for a closed client.
-  const bool has_input = session_.input.bytes() + reader_.missing_bytes() >= kInputPauseIfShort;
+  const bool has_input = session_.input.bytes() + reader_.missing_bytes() >= kInputPauseInDanger;
   input_paused_ = has_input && (MustPauseInput() || !MayReceive());
   const bool wants_input = discards_input_ || (!close_after_reply_ && !throttled_ && !input_paused_);
-  const bool awaits_end = input_paused_ && !input_ended_ && session_.is_blocked() &&
-                          !OutlivesDisconnect(frontend_.services().clients, session_);
+  // The disconnect of a blocked client must be noticed. Otherwise BLPOP could pop an element for a closed client.
+  const bool awaits_end = input_paused_ && !input_ended_ && session_.is_blocked();
   if (!Want(wants_input && !input_ended_, socket_full_, awaits_end)) return CloseNow("out of system resources");
   if (stream_->HasBuffered() && !input_paused_) PostRead();
 }
@@ -113,7 +113,7 @@ void Connection::PostRead() {
 [[gnu::noinline]] bool Connection::MustPauseInput() const {
   const BufferBudget& buffers = frontend_.services().buffers;
   const bool is_held = session_.blocked().kind == BlockKind::kPaused;
-  const size_t allowed_bytes = is_held && buffers.is_half_used() ? kInputPauseIfShort : kInputPause;
+  const size_t allowed_bytes = is_held && buffers.is_in_danger() ? kInputPauseInDanger : kInputPause;
   if (reader_.buffered_bytes() < allowed_bytes) return false;
   if (session_.offload != nullptr) return true;
   if (is_held) return buffers.is_on();
@@ -153,9 +153,9 @@ inline bool Connection::MayProcess() {
 }
 
 size_t Connection::BytesPerRead() {
-  // Most of what is read now will probably wait in the client's buffer.
+  // The client may be held soon, and all that is read then stays in this server's memory.
   if (session_.kind == SessionKind::kNormal)
-    return frontend_.services().buffers.delays_writes() ? 2 * kInputPauseIfShort : SIZE_MAX;
+    return frontend_.services().buffers.is_half_used() ? kBytesPerReadNearDanger : SIZE_MAX;
   if (session_.kind != SessionKind::kSlotSource) return SIZE_MAX;
   // After the snapshot, the source soon pauses its writes until this node has caught up.
   if (!frontend_.services().cluster->imports().SendsSnapshot(session_)) return SIZE_MAX;

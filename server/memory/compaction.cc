@@ -36,8 +36,8 @@ constexpr uint64_t kUnusedPercentMax = 3;
 constexpr int64_t kKeepFewUnusedUs = 10'000'000;
 constexpr uint64_t kIgnoredUnusedBytes = uint64_t{256} << 10;
 
-// Between two checks, a pass may keep emptied pages in this part of the container's free memory.
-constexpr uint64_t kEmptiedPartOfRoom = 8;
+// The pages that a pass empties between two checks may take at most one eighth of the container's free memory.
+constexpr uint64_t kEmptiedPartOfFree = 8;
 constexpr uint64_t kEmptiedBytesMin = uint64_t{512} << 10;
 
 constexpr int64_t kRetryUsMin = 5'000'000, kRetryUsMax = 600'000'000;
@@ -68,7 +68,7 @@ Compaction::~Compaction() = default;
   ceiling_ = MemoryCeiling(state);
   freeable_ = state.waste - state.stuck;
   ReleaseUnusedPages(state, now_us);
-  emptied_at_check_ = EmptiedBytes();
+  emptied_bytes_ = 0;
   const uint64_t freeable = state.waste - (now_us < retry_us_ ? state.stuck : 0);
   if (pass_ == nullptr && (freeable > ToleratedWaste(state, config_) || config_.compaction_stress))
     StartPass(state, now_us);
@@ -83,7 +83,7 @@ MemoryState Compaction::Measure(int64_t now_us) {
   const uint64_t resident = in_container ? AnonymousResidentBytes() : UINT64_MAX;
   const bool near_limit = in_container && resident > state.container_limit / 100 * kNearLimitPercent;
   if (near_limit) next_check_us_ = now_us + kCheckNearLimitUs;
-  room_ = state.container_limit - std::min(state.container_limit, resident);
+  container_free_bytes_ = state.container_limit - std::min(state.container_limit, resident);
   // Measuring takes 0.1 ms. Far from the limit, the allocator's statistics of the last second are good enough.
   state.used = near_limit ? meter_.Measure() : meter_.Estimate();
   const std::optional<HeapWaste> heap = LastHeapWaste();
@@ -119,16 +119,21 @@ void Compaction::ReleaseUnusedPages(const MemoryState& state, int64_t now_us) {
   lazy_free_.ReleaseUnusedMemory();
 }
 
-uint64_t Compaction::EmptiedBytes() const {
+uint64_t Compaction::UnusedBytes() const {
   return keyspace_.releasable_bytes() + store::ValueHeapOfProcess().usage().unused;
 }
 
 // A moved block is resident twice until its old pages are returned, and one slice can move tens of megabytes.
-void Compaction::LimitEmptiedPages() {
-  if (EmptiedBytes() < emptied_at_check_ + std::max(room_ / kEmptiedPartOfRoom, kEmptiedBytesMin)) return;
-  keyspace_.ReleasePages();
-  store::ValueHeapOfProcess().ReleaseUnusedPages();
-  emptied_at_check_ = 0;
+bool Compaction::StepInContainer() {
+  const uint64_t unused_before = UnusedBytes();
+  const bool more = pass_->Step(kStepBudget);
+  emptied_bytes_ += std::max(UnusedBytes(), unused_before) - unused_before;
+  if (emptied_bytes_ >= std::max(container_free_bytes_ / kEmptiedPartOfFree, kEmptiedBytesMin)) {
+    emptied_bytes_ = 0;
+    keyspace_.ReleasePages();
+    store::ValueHeapOfProcess().ReleaseUnusedPages();
+  }
+  return more;
 }
 
 void Compaction::StartPass(const MemoryState& state, int64_t now_us) {
@@ -178,8 +183,7 @@ int64_t Compaction::RunPass(int64_t begin_us, int64_t length_us) {
   bool more = true;
   int64_t end_us = 0;
   do {
-    more = pass_->Step(kStepBudget);
-    if (container_.limit_bytes != 0) LimitEmptiedPages();
+    more = container_.limit_bytes != 0 ? StepInContainer() : pass_->Step(kStepBudget);
     end_us = MonotonicUs();
   } while (more && !slice.IsOverAt(end_us));
   const store::CompactionPass::Counts after = pass_->counts();

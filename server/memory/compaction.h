@@ -54,8 +54,9 @@ class Compaction {
   MemoryState Measure(int64_t now_us);
   void ReleaseUnusedPages(const MemoryState& state, int64_t now_us);
   // The free pages that are still resident in the allocators whose blocks a pass can move to new pages.
-  uint64_t EmptiedBytes() const;
-  void LimitEmptiedPages();
+  uint64_t UnusedBytes() const;
+  // Returns false when the pass is complete.
+  bool StepInContainer();
   void StartPass(const MemoryState& state, int64_t now_us);
   bool RunSlice();
   // Returns the time at its end.
@@ -76,8 +77,9 @@ class Compaction {
   uint64_t ceiling_ = 0, freeable_ = 0;
   int64_t relief_spent_us_ = 0;
   int64_t unused_since_us_ = 0;  // since when the allocator holds too many free pages; 0: it does not
-  uint64_t room_ = 0;            // the container's free memory at the last check
-  uint64_t emptied_at_check_ = 0;
+
+  uint64_t container_free_bytes_ = 0;  // at the last check
+  uint64_t emptied_bytes_ = 0;         // by the pass since the last check, and not returned yet
 
   std::unique_ptr<store::CompactionPass> pass_;
   uint64_t waste_at_start_ = 0, used_at_start_ = 0;

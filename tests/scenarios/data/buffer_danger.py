@@ -237,11 +237,10 @@ def test_long_pipelines_outlast_a_pause(options):
 
 @pytest.mark.extended
 def test_a_pause_drops_the_unread_pipeline_of_a_client_that_closes(options):
-    server, _ = cache_in_container(options)
-    queuing, leaving = server.client(), server.client()
-    queuing.pipeline([("MULTI",), *[("SET", "queued", b"x" * 1000)] * 14_000])  # takes most of the room for buffers
+    server = new_server(options, maxmemory="100mb")
+    leaving = server.client()
     server.call("CLIENT", "PAUSE", 60_000, "WRITE")
-    leaving.send_raw(encode(["SET", "dropped", b"x" * 1000]) * 20)
+    leaving.send_raw(encode(["SET", "dropped", b"x" * 1000]) * 1050)  # a little more than the server reads ahead
     eventually(lambda: server.info("clients")["blocked_clients"] == "1", 30, "the pipeline waits")
     leaving.close()
     eventually(lambda: server.info("clients")["blocked_clients"] == "0", 30, "the server notices the close")
