@@ -33,8 +33,8 @@ class BufferBudget {
   bool is_near() const { return is_near_; }
   // The buffers take half of BudgetBytes().
   bool is_half_used() const { return is_half_used_; }
-  // The buffers exceed BudgetBytes(), or requests still wait for memory.
-  bool is_in_danger() const { return is_over_budget_ || slowing_.any(); }
+  // The buffers exceed BudgetBytes(), or writers still wait for memory. Readers are slowed long before any danger.
+  bool is_in_danger() const { return is_over_budget_ || slowing_.writes || slowing_.messages; }
   // Call it before a request, while is_on(). Returns true if any kind of request may wait now.
   bool MayDelay() {
     if (meter_.Allocated() >= review_at_bytes_) [[unlikely]]

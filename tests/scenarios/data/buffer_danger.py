@@ -248,6 +248,23 @@ def test_a_pause_drops_the_unread_pipeline_of_a_client_that_closes(options):
     equal(server.call("EXISTS", "dropped"), 0)
 
 
+@pytest.mark.extended
+def test_slow_readers_do_not_hide_the_close_of_a_paused_client(options):
+    server = new_server(options, prefix=MemoryGroup(128 * MB).prefix())
+    server.call("SET", "value", b"x" * 5000)
+    *readers, leaving = (server.client() for _ in range(3))
+    for reader in readers:
+        reader.send_raw(encode(["GET", "value"]) * 12_000)
+    eventually(lambda: int(server.info()["buffer_waits"]) > 0, 30, "the readers are slowed")
+    server.call("CLIENT", "PAUSE", 60_000, "WRITE")
+    leaving.send_raw(encode(["SET", "dropped", b"x" * 1000]) * 300)
+    eventually(lambda: server.info("clients")["blocked_clients"] == "1", 30, "the pipeline waits")
+    leaving.close()
+    eventually(lambda: server.info("clients")["blocked_clients"] == "0", 10, "the server notices the close")
+    server.call("CLIENT", "UNPAUSE")
+    equal(server.call("EXISTS", "dropped"), 0)
+
+
 @pytest.mark.release
 def test_large_requests_outlast_a_pause(options):
     (server, group), value = cache_in_container(options), b"x" * MB
