@@ -63,20 +63,19 @@ bool Rivals::EarlierShardHasTurn() const {
   std::set<NodeId> have_candidates;
   for (const NodeView* node : view_.nodes.all())
     if (IsReplica(*node) && !node->is(kNoFailover | kPfail | kFail)) have_candidates.insert(node->primary);
-  Millis turn_end_ms = 0;  // at the latest
-  bool has_elected = true;
+  // Each shard is checked, because a later one may have requested votes before it knew of the other failures.
+  Millis turns_end_ms = 0;  // of the shards so far, at the latest
   for (const auto& [id, primary] : view_.nodes.by_id()) {
     if (id == view_.me().primary) break;
     if (!Failed(primary)) continue;
-    if (const Millis request_ms = FirstRequestMs(primary); request_ms != 0) {
-      turn_end_ms = request_ms + kTurnMs;  // the turns before it are over
-      has_elected = !ServesSlots(primary);
-    } else if (ServesSlots(primary) && have_candidates.contains(id)) {
-      turn_end_ms = std::max(turn_end_ms, primary.fail_since_ms + kFirstRequestMsMax) + kTurnMs;
-      has_elected = false;
-    }
+    const Millis request_ms = FirstRequestMs(primary);
+    if (request_ms == 0 && !(ServesSlots(primary) && have_candidates.contains(id))) continue;
+    const Millis latest_request_ms = std::max(turns_end_ms, primary.fail_since_ms + kFirstRequestMsMax);
+    const Millis turn_end_ms = (request_ms != 0 ? request_ms : latest_request_ms) + kTurnMs;
+    if (ServesSlots(primary) && view_.now < turn_end_ms) return true;
+    turns_end_ms = std::max(turns_end_ms, turn_end_ms);
   }
-  return !has_elected && view_.now < turn_end_ms;
+  return false;
 }
 
 bool Rivals::AnyIsAheadInQueue(const IsBetterSibling& is_better) const {

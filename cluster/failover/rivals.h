@@ -6,7 +6,7 @@
 // grant them all. A fixed delay could not do that, because a slow disk or link can make any delay too short.
 //
 // Redis voters do not grant a repeated request, so a collision must not happen at all. The shards then take turns from
-// the start, in the same order: each waits until the shard before it has a new primary.
+// the start, in the same order: each waits until all shards before it have a new primary.
 //
 // A replica also leaves the votes to a sibling of a better rank, while that sibling's election makes progress. If
 // both have asked, each may have some voters bound to it. The worse one then stops asking, so that its voters get free.

@@ -310,6 +310,29 @@ TEST(Election, WaitsForTheShardsBeforeItAmongRedisVoters) {
   EXPECT_EQ(b.core->current_epoch(), 13u);
 }
 
+// The second shard requests votes first if its primary was the first to be marked as failed.
+TEST(Election, WaitsForTheFirstShardAlthoughTheSecondHasElected) {
+  ThreeOfSeven b('c', ThreeOfSeven::kRedis);
+  b.Request('b', 11);
+  b.Claim('b', 11);
+  b.Run(1200);
+  EXPECT_EQ(b.core->current_epoch(), 11u);
+  b.Request('a', 12);
+  b.Run(500);
+  EXPECT_EQ(b.core->current_epoch(), 12u);
+  b.Claim('a', 12);
+  EXPECT_EQ(b.core->current_epoch(), 13u);
+}
+
+TEST(Election, DoesNotWaitForASecondShardThatLostLongAgo) {
+  ThreeOfSeven b('c', ThreeOfSeven::kRedis);
+  b.Request('b', 11);
+  b.Run(1200);
+  b.Request('a', 12);
+  b.Claim('a', 12);
+  EXPECT_EQ(b.core->current_epoch(), 13u);
+}
+
 TEST(Election, GivesASecondToEachShardThatDoesNotUseItsTurn) {
   EXPECT_LE(ThreeOfSeven('a', ThreeOfSeven::kRedis).RunUntilEpoch(11), 1000);
   EXPECT_EQ(ThreeOfSeven('b', ThreeOfSeven::kRedis).RunUntilEpoch(11), 2000);
