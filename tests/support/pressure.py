@@ -37,6 +37,10 @@ def cache_in_container(options, writes=None, prefix=(), **more):
     return server, group
 
 
+def waits(server):
+    return int(server.info("stats")["buffer_waits"])
+
+
 def dropped_snapshots(server):
     return int(server.info("stats")["dropped_snapshots"])
 

@@ -21,6 +21,7 @@
 #include "server/cluster/transactions/transaction_shell.h"
 #include "server/config/config.h"
 #include "server/durability/snapshot_job.h"
+#include "server/execution/buffer_budget.h"
 #include "server/net/event_loop.h"
 #include "server/net/peer_client.h"
 #include "server/records/log.h"
@@ -35,6 +36,8 @@ using protocol::EqualsIgnoreCase;
 using State = SlotMigration::State;
 
 constexpr size_t kExportUnsentMax = 4 << 20;
+// In a small container, 4 MB more could get a migration dropped although its writers already wait.
+constexpr size_t kExportUnsentMaxInDanger = 256 << 10;
 constexpr int kExportBurstBytes = 64 << 10;
 // Each is a snapshot, and its end a save of every node's configuration.
 constexpr int kExportsAtOnce = 4;
@@ -182,7 +185,11 @@ size_t SlotExports::Unsent(const Job& job) const {
   return unsent;
 }
 
-bool SlotExports::IsLinkFull(const Job& job) const { return Unsent(job) - job.changes.size() > kExportUnsentMax; }
+bool SlotExports::IsLinkFull(const Job& job) const {
+  // A session does not wake the loop when its socket takes all output, so a small limit would slow it down.
+  const bool saves_memory = job.link != nullptr && services_.buffers.is_in_danger();
+  return Unsent(job) - job.changes.size() > (saves_memory ? kExportUnsentMaxInDanger : kExportUnsentMax);
+}
 
 void SlotExports::Connect(Job& job, const cluster::NodeView& target) {
   const config::Config& config = services_.config;

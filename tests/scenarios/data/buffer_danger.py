@@ -16,7 +16,7 @@ from support.findings import findings
 from support.memory_group import MemoryGroup
 from support.peak_memory import MB, evicted_keys
 from support.ports import free_port
-from support.pressure import CACHE, DROPPING, Bystander, cache_in_container, dropped_snapshots, large_list, strings
+from support.pressure import CACHE, DROPPING, Bystander, cache_in_container, dropped_snapshots, large_list, strings, waits
 from support.process import run
 from support.readers import SteadyReader, is_connected, stuck_client, stuck_replica
 from support.resp import Client, encode
@@ -33,10 +33,6 @@ def subscribers_of(server, count):
     subscribers = [stuck_client(server, ("SUBSCRIBE", "news")) for _ in range(count)]
     eventually(lambda: server.call("PUBSUB", "NUMSUB", "news")[1] == count, 60)
     return subscribers
-
-
-def waits(server):
-    return int(server.info("stats")["buffer_waits"])
 
 
 def allow_many_sockets():
