@@ -70,13 +70,25 @@ def _save_images(directory: str, server: str, image: str | None) -> None:
     engine.close()
 
 
+def mounted_hierarchies() -> dict[str, str]:
+    """Maps the controllers of each cgroup hierarchy of version 1 to this process's cgroup in it.
+
+    The kernel also lists hierarchies that only another container has mounted, as systemd does. Those are left out.
+    """
+    with open("/proc/self/cgroup") as file:
+        listed = [line.rstrip("\n").split(":", 2)[1:] for line in file]
+    return {controllers: path for controllers, path in listed if controllers and os.path.isdir(mount_point_of(controllers))}
+
+
+def mount_point_of(controllers: str) -> str:
+    return "/sys/fs/cgroup/" + controllers.removeprefix("name=")
+
+
 def _parent_cgroups() -> list[str]:
     """The cgroups under which the Kubernetes gets its own, one for each hierarchy."""
     if os.path.exists("/sys/fs/cgroup/cgroup.controllers"):
         return ["/sys/fs/cgroup"]  # In version 2, a cgroup with processes cannot pass its controllers on.
-    with open("/proc/self/cgroup") as file:
-        own = [line.rstrip("\n").split(":", 2)[1:] for line in file]
-    return [f"/sys/fs/cgroup/{controllers.removeprefix('name=')}{path}" for controllers, path in own if controllers]
+    return [mount_point_of(controllers) + path for controllers, path in mounted_hierarchies().items()]
 
 
 def _create_cgroup(parent: str) -> str:

@@ -17,7 +17,7 @@ import tempfile
 from typing import Any
 
 from .certificates import Authority
-from .kubernetes import CNI_PLUGINS, INSIDE, PAUSE_IMAGE
+from .kubernetes import CNI_PLUGINS, INSIDE, PAUSE_IMAGE, mount_point_of, mounted_hierarchies
 from .process import run
 from .wait import eventually
 
@@ -68,13 +68,13 @@ def mount_cgroups() -> None:
         )
         run(["sh", "-c", f"cd /sys/fs/cgroup; {script}"])
         return
+    hierarchies = mounted_hierarchies()
     run(["umount", "--recursive", "/sys/fs/cgroup"])
     run(["mount", "-t", "tmpfs", "tmpfs", "/sys/fs/cgroup"])
-    with open("/proc/self/cgroup") as file:
-        for controllers in filter(None, (line.split(":")[1] for line in file)):
-            target = "/sys/fs/cgroup/" + controllers.removeprefix("name=")
-            os.mkdir(target)
-            run(["mount", "-t", "cgroup", "-o", ("none," if "=" in controllers else "") + controllers, "cgroup", target])
+    for controllers in hierarchies:
+        target = mount_point_of(controllers)
+        os.mkdir(target)
+        run(["mount", "-t", "cgroup", "-o", ("none," if "=" in controllers else "") + controllers, "cgroup", target])
 
 
 def isolate() -> None:
