@@ -124,6 +124,8 @@ def test_errors_that_clients_handle_do_not_count(options):
 @pytest.mark.release
 def test_redirections_of_hash_prefixes_and_of_a_growth_are_no_endless_retries(options):
     cluster = EqualShards(options.server, 3, node_timeout_ms=120_000, cluster_hash_prefixes="wp:")
+    # The node samples its slot count once a second. It would miss a migration in the same second as the slot assignment.
+    eventually(lambda: "Received%20slots" in activity(cluster.source), 60, "the node has noticed its slots")
     cluster.move_atomically(0, 5000, cluster.target)
     prefixed = next(node for node in cluster.servers[1:] if node is not cluster.primary_of(key_slot("wp:")))
     key_by_slot = {key_slot(key): key for key in map(str, range(5000))}
