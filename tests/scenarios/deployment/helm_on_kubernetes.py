@@ -137,10 +137,14 @@ def enlarge_volumes(release, writer):
 
 
 def reinstall(release, writer):
+    """It does not wait for the old pods as the guide advises, so they run beside the new ones for a while."""
     pods = release.pod_ids()
     release.uninstall()
     release.start_upgrade()
     release.password = release.stored_password()
+    eventually(lambda: not set(pods.values()) & set(release.pod_ids().values()), 300, "the old pods are gone", interval_s=2)
+    # The controller could not create pods whose names were taken. Without a change, it may wait many minutes for its next attempt.
+    release.kubectl("annotate", "statefulset", release.full_name, "old-pods=gone")
     release.wait_until_replaced(pods)
     writer.check("uninstalled, and installed on the kept volumes")
 
