@@ -88,6 +88,8 @@ bool Offloads::HasStarted(const Session& session) {
 
 void Offloads::Run(CommandContext& ctx, uint64_t work, const MakeTask& make_task) {
   if (!MayPostpone(ctx)) return RunWhileAllWait(ctx, make_task);
+  // Eviction must know how much memory is used outside the keyspace before the job allocates any.
+  if (*memory_bound_ == 0 && buffers_.is_on()) ctx.services.eviction.DivideUsedMemory();
   Session& session = ctx.session;
   Job& job = session.offload != nullptr
                  ? *session.offload
@@ -97,8 +99,6 @@ void Offloads::Run(CommandContext& ctx, uint64_t work, const MakeTask& make_task
   Admit();
   Wait(ctx);
   if (!job.is_admitted && (job.writes || captured_.size() >= kCapturedMax)) return;
-  // Eviction must know how much memory is used outside the keyspace while no task runs.
-  if (*memory_bound_ == 0 && buffers_.is_on()) ctx.services.eviction.DivideUsedMemory();
   if (!job.arguments.Extend(ctx.argv)) {
     job.memory_bound.Set(kMemoryPerWork * work);
     return Wake(job);

@@ -250,6 +250,19 @@ def test_a_search_on_a_worker_evicts_no_key(options):
 
 
 @pytest.mark.release
+def test_no_key_is_evicted_while_a_read_of_many_keys_runs(options):
+    server = Server(options.server, maxmemory_policy="allkeys-lru").start()
+    client, other = server.client(), server.client()
+    fill(client)
+    leave_free(client, 200_000)
+    client.send("JSON.MGET", *["j:big"] * 9000, "$.s")
+    while not select.select([client.socket], [], [], 0)[0]:
+        info = other.info()
+        assert info["blocked_clients"] == "0" or info["evicted_keys"] == "0", info["evicted_keys"]
+    contains(client.read(), b"too much memory")
+
+
+@pytest.mark.release
 def test_the_rows_of_a_refused_query_evict_no_key(options):
     """Another thread frees them. The allocator rounds values of this size up by almost a quarter."""
     server = Server(options.server, maxmemory_policy="allkeys-lru").start()
