@@ -271,6 +271,8 @@ std::unique_ptr<ModuleValue> Series::Load(ModulePayload& payload, int version) {
   if (settings.retention_ms < 0 || settings.ignored_ms < 0 || policy > std::size(kPolicyNames)) return nullptr;
   settings.policy = static_cast<DuplicatePolicy>(policy);
   settings.chunk_bytes = std::clamp(settings.chunk_bytes / 8 * 8, kChunkBytesMin, kChunkBytesMax);
+  // TS.ALTER propagates all settings, and a replica would refuse a negative difference or NaN.
+  if (!(settings.ignored_difference >= 0)) settings.ignored_difference = 0;
   series->settings = settings;
 
   Labels labels;

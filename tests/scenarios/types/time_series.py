@@ -4,11 +4,13 @@ No Redis with this type can be installed, so the expected replies come from Redi
 import math
 import random
 import statistics
+import struct
 
 import pytest
 
 from support.cluster_client import ClusterClient
 from support.process import Server
+from support.rdb import crc64
 from support.scenario import contains, equal
 from support.shards import Shards
 from support.wait import eventually
@@ -171,3 +173,12 @@ def test_a_slowly_changing_series_needs_at_most_two_bytes_per_sample(options):
         client.ok("TS.CREATE", "s")
         client.ok("TS.MADD", *samples)
         assert client.ok("MEMORY", "USAGE", "s") <= 2 * 50_000
+
+
+def test_a_restored_series_has_settings_that_a_replica_accepts(options):
+    client = Server(options.server).start().client()
+    client.ok("TS.CREATE", "series", "DUPLICATE_POLICY", "LAST", "IGNORE", 5, 2.5)
+    body = client.ok("DUMP", "series")[:-8].replace(struct.pack("<d", 2.5), struct.pack("<d", -2.5))
+    client.ok("RESTORE", "series", 0, body + struct.pack("<Q", crc64(body)), "REPLACE")
+    info = client.ok("TS.INFO", "series")
+    equal(float(info[info.index(b"ignoreMaxValDiff") + 1]), 0)
