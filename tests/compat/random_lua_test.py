@@ -4,6 +4,7 @@ every second batch uses RESP3. A program that differs is shrunk and printed with
 """
 
 import random
+import re
 import time
 
 import pytest
@@ -23,6 +24,7 @@ SETTINGS = {
 
 BATCH = 50
 END = b"end of the batch"
+ADDRESS_IN_ERROR = re.compile(rb"(\n-ERR function: )0x[0-9a-f]+")  # it differs between any two processes
 
 
 def protocol_of(number):
@@ -47,7 +49,7 @@ class Servers:
         groups = [commands_of(number, lines) for number, lines in programs.items()]
         commands = [["HELLO", protocol], *(command for group in groups for command in group), ["SCRIPT", "FLUSH"], ["ECHO", END]]
         blocks = exchange([client.socket for client in self.clients], b"".join(map(encode, commands)), END + b"\r\n", timeout_s=120)
-        return [self._split(block, groups) for block in blocks]
+        return [self._split(ADDRESS_IN_ERROR.sub(rb"\1", block), groups) for block in blocks]
 
     @staticmethod
     def _split(block, groups):
