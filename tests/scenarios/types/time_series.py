@@ -175,10 +175,16 @@ def test_a_slowly_changing_series_needs_at_most_two_bytes_per_sample(options):
         assert client.ok("MEMORY", "USAGE", "s") <= 2 * 50_000
 
 
-def test_a_restored_series_has_settings_that_a_replica_accepts(options):
-    client = Server(options.server).start().client()
+@pytest.mark.parametrize("difference", [-2.5, math.nan])
+def test_a_restored_series_has_settings_that_a_replica_accepts(options, difference):
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    replica, client = Server(options.server, replicaof=["127.0.0.1", primary.port]).start(), primary.client()
+    eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60)
     client.ok("TS.CREATE", "series", "DUPLICATE_POLICY", "LAST", "IGNORE", 5, 2.5)
-    body = client.ok("DUMP", "series")[:-8].replace(struct.pack("<d", 2.5), struct.pack("<d", -2.5))
+    body = client.ok("DUMP", "series")[:-8].replace(struct.pack("<d", 2.5), struct.pack("<d", difference))
     client.ok("RESTORE", "series", 0, body + struct.pack("<Q", crc64(body)), "REPLACE")
     info = client.ok("TS.INFO", "series")
+    client.ok("TS.ALTER", "series", "LABELS", "room", "kitchen")
+    equal(client.ok("WAIT", 1, 30_000), 1)
+    equal(replica.call("DUMP", "series"), client.ok("DUMP", "series"))
     equal(float(info[info.index(b"ignoreMaxValDiff") + 1]), 0)
