@@ -18,15 +18,18 @@ bool IsOutOfReach(const ClusterView& view, const NodeView& node) {
   return node.gone || view.now - news_ms > kFirstPongMs;
 }
 
+bool MayBeUnlistedReplica(const NodeView& node) {
+  const bool may_answer = node.data_received_ms == 0 && !node.gone && !node.is(kPfail | kFail | kHandshake);
+  return may_answer && node.slot_count == 0;
+}
+
 CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& files,
                                    const std::map<NodeId, NodeView>& nodes) {
   CopyComparison result;
   for (const auto& [id, node] : nodes) {
     const bool silent = node.data_received_ms == 0 || node.gone || node.is(kPfail | kFail);
     if (node.primary != primary.id) {
-      // nodes.conf is saved a moment after a role change, so a node without slots may be a replica by now.
-      const bool may_answer = node.data_received_ms == 0 && !node.gone && !node.is(kPfail | kFail | kHandshake);
-      if (may_answer && node.slot_count == 0) result.all_answered = false;
+      if (MayBeUnlistedReplica(node)) result.all_answered = false;
       result.will_follow |= files.offset && id != primary.id && node.shard_id == primary.shard_id &&
                             node.slot_count == 0 && !node.is(kPfail | kFail | kNoFailover) &&
                             (!node.gone || files.blank());

@@ -193,7 +193,9 @@ bool Core::Impl::IsUndisputedAfterRestart() const {
   const auto has_no_doubt = [this](const NodeView& node) { return &node == &me() || node.has_no_doubt; };
   bool has_replica = false;
   for (const NodeView* node : nodes.all()) {
-    if (node == &me() || (node->shard_id != me().shard_id && node->primary != me().id)) continue;
+    if (node == &me()) continue;
+    if (MayBeUnlistedReplica(*node)) return false;
+    if (node->shard_id != me().shard_id && node->primary != me().id) continue;
     if (!has_no_doubt(*node)) return false;
     has_replica = true;
   }

@@ -77,6 +77,19 @@ TEST_F(Scenario, AnUndisputedPrimaryServesAsSoonAsItHasLoaded) {
   }
 }
 
+// The spare may have become its replica after the last save of nodes.conf.
+TEST_F(Scenario, ARestartedPrimaryWaitsForTheAnswerOfANodeWithoutSlots) {
+  World& w = Cluster(3, 0, 1);
+  const auto serves = [&] { return OwnsSlots(0) && w.core(0).ok(); };
+  ASSERT_EQ(w.Meet(3, 0), "");
+  w.Run(3 * kTimeout);
+  w.Pause(3);
+  CrashAndRestart(w, 0, 0);
+  EXPECT_FALSE(w.RunUntil(kTimeout / 3, serves));
+  w.Resume(3);
+  EXPECT_TRUE(w.RunUntil(kTimeout / 3, serves));
+}
+
 TEST_F(Scenario, APrimaryThatWasAlmostSuspectedWaitsForNewsOfASuccessor) {
   World& w = Cluster();
   w.mutable_config().fixed_load_ms = 0;
