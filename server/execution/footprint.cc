@@ -11,6 +11,9 @@
 namespace tessera {
 namespace {
 
+// The memory for more keys is not reused. A full cache would evict keys to make room for it.
+constexpr size_t kKeysKeptMax = 1024;
+
 bool CombinesKeys(const CommandRow& row) {
   const Needs needs = row.across.needs;
   const bool pops_from_one_key =
@@ -83,7 +86,6 @@ const Footprint& FootprintBuilder::Of(const Session& session, const CommandRow& 
 }
 
 Footprint& FootprintBuilder::Begin() {
-  constexpr size_t kKeysKeptMax = 1024;
   if (footprint_.keys.capacity() > kKeysKeptMax) footprint_.keys = std::vector<Footprint::Key>();
   footprint_.keys.clear();
   return footprint_ = {.keys = std::move(footprint_.keys)};
@@ -126,6 +128,7 @@ void FootprintBuilder::AddCommand(int db, int databases, const CommandRow& row, 
     key.is_in_other_database = named.db != db;
     key.is_changed = changes_keys && !(has_destination && is_source(named));
   }
+  if (argv.size() > kKeysKeptMax) keys_ = {};
 }
 
 Footprint::Key& FootprintBuilder::AddKey(int db, std::string_view name) {

@@ -385,6 +385,7 @@ bool Gates::AwaitsNewPrimary(const Session& session, const CommandRow& row, Argv
 
 [[gnu::noinline]] bool Gates::WaitsForLongCommand(Session& session, const CommandRow& row, Argv argv, int64_t now_us) {
   if (session.kind != SessionKind::kNormal || session.via_proxy_port) return false;
+  if (session.offload != nullptr) return false;  // it has had its turn
   std::optional<Obstacle> obstacle = services_.offloads.queue().ObstacleTo(session, footprints_.Of(session, row, argv));
   return obstacle && services_.clients.held().Hold(session, *std::move(obstacle), now_us);
 }

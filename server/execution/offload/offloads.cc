@@ -91,9 +91,11 @@ void Offloads::Run(CommandContext& ctx, uint64_t work, const MakeTask& make_task
   // Eviction must know how much memory is used outside the keyspace before the job allocates any.
   if (*memory_bound_ == 0 && buffers_.is_on()) ctx.services.eviction.DivideUsedMemory();
   Session& session = ctx.session;
-  Job& job = session.offload != nullptr
-                 ? *session.offload
-                 : Enqueue(session, queue_.Enter(session, footprints_.Of(session, ctx.row, ctx.argv)));
+  if (session.offload == nullptr) {
+    FootprintBuilder footprints(services_);  // a member would keep the memory of many keys after the job
+    Enqueue(session, queue_.Enter(session, footprints.Of(session, ctx.row, ctx.argv)));
+  }
+  Job& job = *session.offload;
   job.work = work;
   job.writes = job.place->footprint.changes_data;
   Admit();
@@ -327,7 +329,8 @@ void Offloads::OnEndOfInput(Session& session, bool reads_replies) {
 // The input begins with the request that waits.
 void Offloads::OnClientLeft(const Session& session, ArrivalQueue::Place& place) {
   using Status = protocol::ParseResult::Status;
-  const Footprint& later_writes = footprints_.Begin();
+  FootprintBuilder footprints(services_);
+  const Footprint& later_writes = footprints.Begin();
   std::string_view input = session.link->PendingInput();
   const int databases = server_state_.DatabaseCountFor(session);
   int db = session.db;
@@ -345,7 +348,7 @@ void Offloads::OnClientLeft(const Session& session, ArrivalQueue::Place& place) 
     if (!ChangesKeys(*row, argv)) continue;
     // The arguments of an inline command are in the parser, which reuses that memory.
     for (std::string_view& argument : argv) argument = arguments.emplace_back(argument);
-    footprints_.AddCommand(db, databases, *row, argv, /*has_followers=*/false);
+    footprints.AddCommand(db, databases, *row, argv, /*has_followers=*/false);
   }
   queue_.OnClientLeft(place, later_writes);
 }

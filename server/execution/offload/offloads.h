@@ -104,7 +104,6 @@ class Offloads final : private store::ChangeObserver {
   BufferBudget& buffers_;
   MemoryMeter& meter_;
   const protocol::ByteShare::Total memory_bound_ = std::make_shared<size_t>();
-  FootprintBuilder footprints_{services_};
   ArrivalQueue queue_;
   Jobs waiting_, started_;  // the first are in the order of their arrival, and the second are admitted and have a task
   Jobs captured_;           // all that have a task

@@ -250,16 +250,18 @@ def test_a_search_on_a_worker_evicts_no_key(options):
 
 
 @pytest.mark.release
-def test_no_key_is_evicted_while_a_read_of_many_keys_runs(options):
+def test_a_read_of_many_keys_evicts_no_key(options):
     server = Server(options.server, maxmemory_policy="allkeys-lru").start()
     client, other = server.client(), server.client()
     fill(client)
-    leave_free(client, 200_000)
+    leave_free(client, 600_000)
     client.send("JSON.MGET", *["j:big"] * 9000, "$.s")
     while not select.select([client.socket], [], [], 0)[0]:
-        info = other.info()
-        assert info["blocked_clients"] == "0" or info["evicted_keys"] == "0", info["evicted_keys"]
+        equal(evicted_keys(other), 0)
     contains(client.read(), b"too much memory")
+    for _ in range(100):  # another thread frees the memory of the read
+        other.ok("MEMORY", "PURGE")
+        equal(evicted_keys(other), 0)
 
 
 @pytest.mark.release
