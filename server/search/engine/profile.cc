@@ -90,8 +90,10 @@ Iterator Simplified(Iterator iterator, std::string_view neutral_type) {
 }
 
 // The terms are checked together, so only their union has a time.
-Iterator IteratorOfTerms(const Plan& plan) {
+Iterator IteratorOfTerms(const Plan& plan, ByteBudget& budget) {
+  if (!budget.Take(plan.terms.size(), sizeof(Iterator))) return {};
   Iterator all = {"UNION", plan.meter->whole, plan.estimate};
+  all.children.reserve(plan.terms.size());
   all.union_type = UnionTypeOf(*plan.node);
   all.of_pattern = plan.node->kind != QueryNode::Kind::kTerm;
   for (size_t i = 0; i < plan.terms.size(); ++i) {
@@ -103,11 +105,11 @@ Iterator IteratorOfTerms(const Plan& plan) {
   return Simplified(std::move(all), Iterator::kEmpty);
 }
 
-Iterator IteratorOf(const Plan& plan) {
+Iterator IteratorOf(const Plan& plan, ByteBudget& budget) {
   using Kind = Plan::Kind;
   const QueryNode& node = *plan.node;
   Iterator iterator = {Iterator::kEmpty, plan.meter->whole, plan.estimate};
-  for (const Plan& child : plan.children) iterator.children.push_back(IteratorOf(child));
+  for (const Plan& child : plan.children) iterator.children.push_back(IteratorOf(child, budget));
   const bool has_empty_child = std::ranges::count(iterator.children, Iterator::kEmpty, &Iterator::type) != 0;
   const auto as = [&iterator](std::string_view type) {
     iterator.type = type;
@@ -121,7 +123,7 @@ Iterator IteratorOf(const Plan& plan) {
     case Kind::kWords:
     case Kind::kTags:
       if (node.kind == QueryNode::Kind::kShape) return as("GEO-SHAPE");
-      return node.kind == QueryNode::Kind::kMissing ? as("MISSING") : IteratorOfTerms(plan);
+      return node.kind == QueryNode::Kind::kMissing ? as("MISSING") : IteratorOfTerms(plan, budget);
     case Kind::kNumeric:
       iterator.term = fmt::format("{:g} - {:g}", node.range.min, node.range.max);
       return as("NUMERIC");
@@ -190,7 +192,7 @@ Value Describe(const Iterator& iterator, const Query& query, bool is_root = fals
 
 Value DescribeIterators(const Plan& plan, const Query& query) {
   const QueryProfile& profile = *query.options.profile;
-  Iterator root = IteratorOf(plan);
+  Iterator root = IteratorOf(plan, *query.options.budget);
   if (query.options.in_keys) {
     Iterator both = {"INTERSECT", root.meter};
     both.children.push_back({"ID-LIST", {plan.meter->checks, 0}});
