@@ -33,6 +33,14 @@ bool Includes(std::string_view text) {
   return false;
 }
 
+// As in Redis, a rewrite gives the lines of client-output-buffer-limit to the classes in their order, and appends a
+// changed class that got none. So the text may change until each class has its line.
+bool Settles(const Config& config, std::string text) {
+  const bool has_classes = config.client_output_buffer_limit != Config().client_output_buffer_limit;
+  for (size_t lines = 1; has_classes && lines < kClientClasses; ++lines) text = RewrittenText(config, text);
+  return RewrittenText(config, text) == text;
+}
+
 }  // namespace
 
 std::vector<std::string> FuzzCorpus() {
@@ -44,6 +52,7 @@ std::vector<std::string> FuzzCorpus() {
       "cluster-enabled yes\ncluster-node-timeout 5000\ncluster-announce-hostname host.example\ncluster-port 17000\n",
       "oom-score-adj-values 0 200 800\nlatency-tracking-info-percentiles 50 99 99.9\nproc-title-template \"{title}\"\n",
       "timeout -1\nhz 99999999999999999999\nmaxclients 0\nmaxmemory 12pb\nsave \"\"\n",
+      "client-output-buffer-limit pubsub 32mb 8mb 6\n",
       "port 1 2 3\nslaveof a\n",
       "tcp-keepalive 300\nmaxmemory-clients 5%\nrepl-backlog-size 1b\nproto-max-bulk-len 1mb\nunknown-option 1\n"};
 }
@@ -73,6 +82,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                  after[i].second.c_str(), rewritten.c_str());
     std::abort();
   }
-  if (RewrittenText(again.config(), rewritten) != rewritten) std::abort();
+  if (!Settles(again.config(), rewritten)) std::abort();
   return 0;
 }
