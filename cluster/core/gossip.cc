@@ -287,12 +287,13 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   if (extensions.settings) sender->settings = extensions.settings;
   // A sender that does not trust this node yet leaves out its shard, and most other extensions.
   if (extensions.shard_id) sender->placement = extensions.placement;
-  // What a sender does not say it does not have.
-  sender->zone = extensions.zone.value_or("");
+  // In any other message, a missing extension means that the sender has no such value.
+  const bool is_complete = sender->abilities == 0 || extensions.shard_id;
+  if (is_complete) sender->zone = extensions.zone.value_or("");
   std::string hostname = extensions.hostname.value_or("");
   std::string human_nodename = extensions.human_nodename.value_or("");
-  if (sender->endpoint.hostname != hostname || sender->human_nodename != human_nodename ||
-      sender->endpoint.client != extensions.client) {
+  if (is_complete && (sender->endpoint.hostname != hostname || sender->human_nodename != human_nodename ||
+                      sender->endpoint.client != extensions.client)) {
     sender->endpoint.hostname = hostname;
     sender->human_nodename = human_nodename;
     sender->endpoint.client = extensions.client;

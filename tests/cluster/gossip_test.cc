@@ -352,6 +352,29 @@ TEST(Extensions, SetNamesAndShardsAndClearThemAgain) {
   EXPECT_EQ(b.View('b').human_nodename, "");
 }
 
+// A node that has just restarted sends no extensions until it trusts its peer.
+TEST(Extensions, AreKeptWhileTheSenderDoesNotTrustThisNode) {
+  Bench b(SixNodes('a'));
+  b.abilities = kOwnAbilities;
+  Message m = b.From('b');
+  auto& x = std::get<GossipBody>(m.body).extensions;
+  x.hostname = "host-b";
+  x.human_nodename = "green";
+  x.zone = "west";
+  x.client = {.ipv4 = "203.0.113.7", .port = 30001};
+  b.Deliver(m);
+  Message bare = b.From('b');
+  std::get<GossipBody>(bare.body).extensions = {};
+  b.Deliver(bare);
+  EXPECT_EQ(b.View('b').endpoint.hostname, "host-b");
+  EXPECT_EQ(b.View('b').human_nodename, "green");
+  EXPECT_EQ(b.View('b').zone, "west");
+  EXPECT_EQ(b.View('b').endpoint.client, x.client);
+  b.Deliver(b.From('b'));
+  EXPECT_EQ(b.View('b').endpoint.hostname, "");
+  EXPECT_EQ(b.View('b').zone, "");
+}
+
 // Each replica of a Redis 7.0 has drawn an id for the shard.
 TEST(Extensions, OfSiblingsDoNotTakeThemIntoAnotherShard) {
   Bench b(SixNodes('a'));
