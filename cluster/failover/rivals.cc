@@ -7,6 +7,9 @@ namespace tessera::cluster {
 namespace {
 
 constexpr Millis kStalledAfterMs = 1000;
+// A candidate repeats a lost request after a second, a tick and a save. A worse sibling must not ask at the same time,
+// because split votes block the shard for two node timeouts.
+constexpr Millis kFirstRepeatAwaitedMs = 1500;
 constexpr Millis kRepeatedWithinMs = 3000;
 // A disk that hangs must not hold up the other candidates for long.
 constexpr Millis kSavesAwaitedMs = 4000;
@@ -86,8 +89,9 @@ bool Rivals::AnyIsAheadInQueue(const IsBetterSibling& is_better) const {
 }
 
 bool Rivals::BetterSiblingStands(const IsBetterSibling& is_better) const {
-  return !HasStalled() && std::ranges::any_of(view_.nodes.all(), [&](const NodeView* node) {
-    return is_better(*node) && (Contains(node->id) || IsSaving(view_, *node));
+  if (view_.now - activity_ms_ >= kFirstRepeatAwaitedMs) return false;
+  return std::ranges::any_of(view_.nodes.all(), [&](const NodeView* node) {
+    return is_better(*node) && (Contains(node->id) || (!HasStalled() && IsSaving(view_, *node)));
   });
 }
 

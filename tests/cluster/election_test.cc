@@ -232,6 +232,20 @@ TEST(Election, GivesWayToARivalOfTheSameEpochAndAsksAgain) {
   EXPECT_EQ(b.core->current_epoch(), 12u);
 }
 
+// The sibling repeats a lost request at its first tick after a second. Two requests at that time would split the votes.
+TEST(Election, LetsABetterSiblingRepeatItsRequestOnce) {
+  AmongTessera b;
+  b.offsets['7'] = 500;
+  b.Deliver(b.From('7', MessageType::kPong));
+  Message request = b.From('7', MessageType::kFailoverAuthRequest);
+  request.header.current_epoch = 11;
+  b.Deliver(request);
+  EXPECT_FALSE(b.Asks(b.Run(1200)));
+  request.header.current_epoch = 12;
+  b.Deliver(request);
+  EXPECT_TRUE(b.Asks(b.Run(300)));
+}
+
 // Three of seven primaries fail: 1, 2 and 3, with the replicas a, b and c. The voters run Redis or Valkey.
 struct ThreeOfSeven : Bench {
   static constexpr uint16_t kRedis = 0, kValkey9 = 0x1c00;  // node flags, as these servers send them
