@@ -38,6 +38,7 @@ void Checker::Started(int node) {
   p.primary = core.me().is(cluster::kPrimary);
   p.config_epoch = core.me().config_epoch;
   p.cut_since_ms = -1;
+  p.ordered_epochs.clear();
   Identity& identity = identities_[p.id];
   // What no message told may be forgotten; what was told may not.
   if (core.current_epoch() < identity.told)
@@ -55,6 +56,8 @@ void Checker::OnSaved(int node) {
 }
 
 void Checker::ExpectForcedRole(int node, bool expected) { process(node).forced_role = expected; }
+
+void Checker::ExpectOrderedRequest(int node, Epoch epoch) { process(node).ordered_epochs.insert(epoch); }
 
 void Checker::RestartWaiting() {
   for (Process& p : processes_) p.cut_since_ms = -1;
@@ -94,6 +97,8 @@ void Checker::CheckPaceOfRequests(int node, Epoch epoch) {
   // An operator who repeats CLUSTER FAILOVER orders one request each time.
   const cluster::Millis ordered_ms = world_.server(node).asked_at_ms;
   if (ordered_ms >= 0 && std::exchange(p.ordered_ms, ordered_ms) != ordered_ms) return;
+  // The requests of several orders leave together if they have waited for the same save.
+  if (p.ordered_epochs.erase(epoch) != 0) return;
   p.requests_paid_ms = std::max(p.requests_paid_ms, world_.now()) + kRequestMs;
   if (p.requests_paid_ms > world_.now() + kRequestsAtOnce * kRequestMs)
     world_.Violate(fmt::format("n{} asks for votes in one epoch after the other, now in {}", node, epoch));

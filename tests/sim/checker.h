@@ -45,6 +45,8 @@ class Checker {
   void ForgetGroup();
   // The next role change of `node` is the operator's doing and needs no election.
   void ExpectForcedRole(int node, bool expected);
+  // An operator's command has made `node` request votes in `epoch`. The request may still wait for a save.
+  void ExpectOrderedRequest(int node, cluster::Epoch epoch);
 
  private:
   struct Identity {  // of one node id
@@ -65,8 +67,9 @@ class Checker {
     cluster::Epoch durable_current = 0, durable_vote = 0;
     cluster::Millis cut_since_ms = -1;
     cluster::Epoch requested = 0;
-    cluster::Millis requests_paid_ms = 0;     // each request uses up some time
+    cluster::Millis requests_paid_ms = 0;  // each request uses up some time
     cluster::Millis ordered_ms = -1;
+    std::set<cluster::Epoch> ordered_epochs;  // see ExpectOrderedRequest
     std::vector<cluster::NodeId> electorate;  // at its last tick
   };
   void CheckPaceOfRequests(int node, cluster::Epoch epoch);

@@ -88,7 +88,13 @@ std::string World::Failover(int node, cluster::FailoverMode mode) {
   const auto before = std::pair(s.asked, s.asked_at_ms);
   s.asked = mode;  // what follows may follow at once
   s.asked_at_ms = now();
-  std::string error = Admin(node, [&](Core& c, Millis at, Effects& e) { return c.Failover(at, mode, e); });
+  std::string error = Admin(node, [&](Core& c, Millis at, Effects& e) {
+    const Epoch epoch_before = c.current_epoch();
+    Error refusal = c.Failover(at, mode, e);
+    if (mode == cluster::FailoverMode::kForce && c.current_epoch() != epoch_before)
+      checker_.ExpectOrderedRequest(node, c.current_epoch());
+    return refusal;
+  });
   if (!error.empty() && error != kNotOnDiskYet) std::tie(s.asked, s.asked_at_ms) = before;
   checker_.ExpectForcedRole(node, false);
   if (error.empty()) {
