@@ -270,6 +270,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   server.options.mutable_config().lua_engine =
       (data[0] & 4) != 0 ? config::LuaEngine::kLuaJit : config::LuaEngine::kLua;
   server("FLUSHALL");
+  // No event loop frees these, and they would fill maxmemory.
+  while (server.keyspace.FreeStep()) continue;
+  server.TakePropagated();
   server("SCRIPT FLUSH");
   server("RPUSH l a b");
   const std::string program = data[0] % 4 == 0 ? std::string(reinterpret_cast<const char*>(data) + 1, size - 1)
@@ -282,6 +285,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     Require(deep || !(reply.IsError() && reply.text.starts_with("not exactly one reply")), reply.text.substr(0, 1000),
             program);
   }
-  Require(server("EVAL 'return redis.call(\"incr\", \"another\")' 0") == ":1", "the next script runs", program);
+  const std::string next = server("EVAL 'return redis.call(\"incr\", \"another\")' 0");
+  Require(next == ":1", fmt::format("the next script runs ({})", next), program);
   return 0;
 }
