@@ -1,5 +1,7 @@
 #include "cluster/copies/restart.h"
 
+#include <algorithm>
+
 namespace tessera::cluster {
 namespace {
 
@@ -18,9 +20,11 @@ bool IsOutOfReach(const ClusterView& view, const NodeView& node) {
   return node.gone || view.now - news_ms > kFirstPongMs;
 }
 
-bool MayBeUnlistedReplica(const NodeView& node) {
-  const bool may_answer = node.data_received_ms == 0 && !node.gone && !node.is(kPfail | kFail | kHandshake);
-  return may_answer && node.slot_count == 0;
+bool MayHaveUnlistedReplica(const ClusterView& view) {
+  return std::ranges::any_of(view.nodes.all(), [&view](const NodeView* node) {
+    const bool may_answer = !node->gone && !node->is(kHandshake) && !IsOutOfReach(view, *node);
+    return node != &view.me() && node->slot_count == 0 && node->data_received_ms == 0 && may_answer;
+  });
 }
 
 CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& files,
@@ -29,7 +33,6 @@ CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& f
   for (const auto& [id, node] : nodes) {
     const bool silent = node.data_received_ms == 0 || node.gone || node.is(kPfail | kFail);
     if (node.primary != primary.id) {
-      if (MayBeUnlistedReplica(node)) result.all_answered = false;
       result.will_follow |= files.offset && id != primary.id && node.shard_id == primary.shard_id &&
                             node.slot_count == 0 && !node.is(kPfail | kFail | kNoFailover) &&
                             (!node.gone || files.blank());

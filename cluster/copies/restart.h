@@ -34,9 +34,9 @@ struct CopyComparison {
 // The flags alone may be outdated: they are loaded from nodes.conf, and only a pong clears them.
 bool IsOutOfReach(const ClusterView& view, const NodeView& node);
 
-// nodes.conf is saved a moment after a role change. So a node without slots may be a replica of this node by now, and
-// only its first message tells.
-bool MayBeUnlistedReplica(const NodeView& node);
+// Whether a node without slots has not answered yet, and still may. It may have become a replica of this node, or have
+// recovered from a failure, after the last save of nodes.conf.
+bool MayHaveUnlistedReplica(const ClusterView& view);
 
 CopyComparison CompareWithReplicas(const NodeView& primary, const LoadedFiles& files,
                                    const std::map<NodeId, NodeView>& nodes);

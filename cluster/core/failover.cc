@@ -185,7 +185,7 @@ bool Core::Impl::HasAskedReplicaAfterRestart() const {
 // majority. One that is still to come needs a replica, and either its own decision or the suspicions of a majority.
 bool Core::Impl::IsUndisputedAfterRestart() const {
   if (epoch_at_restart != current_epoch || !ServesSlots(me()) || MayBeClone() || MovesSlots()) return false;
-  if ((loading && !LoadsFiles()) || !lease.MajorityAnswers()) return false;
+  if ((loading && !LoadsFiles()) || !lease.MajorityAnswers() || MayHaveUnlistedReplica(*this)) return false;
   // A voter that cannot replicate synchronously must be noticed before the first write.
   const auto is_known = [this](const NodeView* node) { return node == &me() || !Votes(*node) || node->abilities != 0; };
   if (options.in_sync.target != 0 && (!std::ranges::all_of(nodes.all(), is_known) || in_sync.UnableNode() != nullptr))
@@ -193,9 +193,7 @@ bool Core::Impl::IsUndisputedAfterRestart() const {
   const auto has_no_doubt = [this](const NodeView& node) { return &node == &me() || node.has_no_doubt; };
   bool has_replica = false;
   for (const NodeView* node : nodes.all()) {
-    if (node == &me()) continue;
-    if (MayBeUnlistedReplica(*node)) return false;
-    if (node->shard_id != me().shard_id && node->primary != me().id) continue;
+    if (node == &me() || (node->shard_id != me().shard_id && node->primary != me().id)) continue;
     if (!has_no_doubt(*node)) return false;
     has_replica = true;
   }
@@ -244,7 +242,8 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
     return false;
   }
   // The answers of replicas that cannot take over still decide whether the histories part.
-  if (!about_to_serve && (!comparison.all_answered || comparison.histories_part)) return false;
+  const bool all_answered = comparison.all_answered && !MayHaveUnlistedReplica(*this);
+  if (!about_to_serve && (!all_answered || comparison.histories_part)) return false;
   if (comparison.histories_part) Emit(SkipOffsets{kOffsetsSkipped});
   restart.reset();
   return true;

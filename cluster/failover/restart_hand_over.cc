@@ -50,7 +50,7 @@ const NodeView* RestartHandOver::BestReplica() const {
     if (MayTakeOver(*node) && (best == nullptr || goes_before(*node, *best))) best = node;
   if (best == nullptr || in_sync_.state().on) return best;  // a member has every committed write
   const bool would_lose_writes = comparison.longer != nullptr && comparison.longer->copy.offset > best->copy.offset;
-  return would_lose_writes ? nullptr : best;
+  return would_lose_writes || MayHaveUnlistedReplica(view_) ? nullptr : best;
 }
 
 // A voter answers only one process of a node. The original counts its own vote too, so this node's does not help.

@@ -90,6 +90,24 @@ TEST_F(Scenario, ARestartedPrimaryWaitsForTheAnswerOfANodeWithoutSlots) {
   EXPECT_TRUE(w.RunUntil(kTimeout / 3, serves));
 }
 
+TEST_F(Scenario, AHandOverWhileLoadingWaitsForTheAnswerOfANodeWithoutSlots) {
+  World& w = Cluster(3, 3, 1);
+  ASSERT_EQ(w.Meet(6, 0), "");
+  w.Run(3 * kTimeout);
+  w.Pause(6);
+  CrashAndRestart(w, 0, kLongLoadMs);
+  EXPECT_FALSE(w.RunUntil(kTimeout / 2, [&] { return OwnsSlots(3); }));
+  w.Resume(6);
+  EXPECT_TRUE(w.RunUntil(kTimeout / 2, [&] { return OwnsSlots(3); }));
+}
+
+TEST_F(Scenario, ANodeThatNeverAnswersDoesNotPreventAHandOver) {
+  World& w = Cluster();
+  w.Crash(4, World::Death::kPower);
+  CrashAndRestart(w, 0, kLongLoadMs);
+  EXPECT_TRUE(w.RunUntil(2 * kTimeout, [&] { return OwnsSlots(3); }));
+}
+
 TEST_F(Scenario, APrimaryThatWasAlmostSuspectedWaitsForNewsOfASuccessor) {
   World& w = Cluster();
   w.mutable_config().fixed_load_ms = 0;
