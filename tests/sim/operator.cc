@@ -257,6 +257,12 @@ void World::DanceStep(std::shared_ptr<Dance> d) {
         if (order < 2) error = "no longer a primary";
         break;
       }
+      // A replica of the source has taken over. Its claim may still reach the target, and then no node owns the slot.
+      const NodeView& named = core(node).me();
+      if (order >= 2 && named.slots.test(slot) && named.config_epoch > core(d->target).me().config_epoch) {
+        error = "another node has a newer claim";
+        break;
+      }
       auto values = servers_[node].data.find(slot);
       size_t keys = values == servers_[node].data.end() ? 0 : values->second.size();
       if (order == 0 && random_.Chance(config_.taker_killed)) dies_after_save_ = node;
