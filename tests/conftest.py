@@ -25,7 +25,7 @@ _PEER_VARIABLES = {
     "valkey": "TESSERA_VALKEY",
 }
 # The settings of a long form that --scale changes.
-_AMOUNTS = {"backups", "batches", "damages", "entries", "keys", "loops", "megabytes", "moves", "programs", "rounds", "seconds", "seeds"}
+_AMOUNTS = set("backups batches damages entries items keys loops megabytes moves programs rounds seconds seeds".split())
 # Set in the process of a test with the marker in_child. It holds the test's options.
 _CHILD_OPTIONS = "TESSERA_TEST_CHILD_OPTIONS"
 _IMPLIED_MARKERS = {"heavy": "release", "release": "extended", "containers": "extended", "timed": "extended"}  # applied in this order
