@@ -23,6 +23,8 @@ namespace {
 using transactions::AppendItem;
 using transactions::Item;
 
+constexpr uint64_t kUnreachedSeconds = 3600;
+
 // Nothing if its keys are in several slots.
 std::optional<int> OnlySlotOf(const CommandTable& commands, const store::Keyspace& keyspace, Argv command) {
   const CommandRow& row = *commands.FindInLog(command).row;
@@ -161,10 +163,8 @@ void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandR
   } else {
     RunOnKeys(ctx);
   }
-  if (plan_->has_script && !row.is_script() && !IsDeletion(row) && !row.has(kUntouched | kPubsub))
-    for (const RequestKey& key : KeysOf(ctx))
-      if (const auto copy = plan_->copies.find({key.db, std::string(key.name)}); copy != plan_->copies.end())
-        copy->second.is_used = true;
+  if (plan_->has_script && !row.is_script() && !IsDeletion(row) && !row.has(kUntouched | kPubsub)) NoteUsedKeys(ctx);
+  unreached_keys_.clear();
   if (command_->is_script() && row.has(kWrite) && !MustStop()) ListNextPops(ctx);
   outcome_ = {};
   using Failure = CommandContext::Failure;
@@ -174,6 +174,37 @@ void Copies::Call(Session& session, protocol::ReplyWriter& reply, const CommandR
   if (row.queries_all_shards()) return;  // its shard has recorded it
   const Failure failure = reply.error_count() != errors ? Failure::kNew : Failure::kNone;
   RecordCommand(ctx, detached_->session, {.duration_us = HeldUs() - began_us, .failure = failure});
+}
+
+void Copies::NoteUsedKeys(const CommandContext& ctx) {
+  for (const RequestKey& named : KeysOf(ctx)) {
+    const auto copy = plan_->copies.find({named.db, std::string(named.name)});
+    if (copy != plan_->copies.end() && !unreached_keys_.contains(copy->first)) copy->second.is_used = true;
+  }
+}
+
+// A write can end before it reaches its destination, as RPOPLPUSH from a missing list does. The copy then keeps the
+// idle time that it gets here.
+Copies::IdleTimes Copies::MakeIdle(const CommandContext& ctx) {
+  IdleTimes before;
+  const bool has_destination = ctx.row.has(kWrite) && ctx.row.keys.size() > 1;
+  if (!plan_->has_script || !has_destination || keyspace_.counts_uses() || detached_->session.no_touch) return before;
+  for (const RequestKey& named : KeysOf(ctx)) {
+    store::Database& db = keyspace_.db(named.db);
+    const store::EntryRef entry = db.Peek(named.name);
+    if (entry && before.try_emplace({named.db, std::string(named.name)}, keyspace_.IdleSeconds(entry)).second)
+      db.SetIdleSeconds(named.name, kUnreachedSeconds);
+  }
+  return before;
+}
+
+void Copies::FindUnreachedKeys(const IdleTimes& before) {
+  for (const auto& [key, seconds] : before) {
+    const store::EntryRef entry = keyspace_.db(key.db).Peek(key.name);
+    if (!entry || keyspace_.IdleSeconds(entry) < kUnreachedSeconds) continue;
+    keyspace_.db(key.db).SetIdleSeconds(key.name, seconds);
+    unreached_keys_.insert(key);
+  }
 }
 
 void Copies::ReplyWithBytes(CommandContext& ctx, std::string_view reply) {
@@ -221,11 +252,13 @@ void Copies::RunOnKeys(CommandContext& ctx) {
   if (PatternsOf(row, ctx.argv)) FetchKeysOfPatterns(ctx);
   if (MustStop()) return ctx.reply.Null();
   bool has_converted_times = false;
+  const IdleTimes idle_times = MakeIdle(ctx);
   if (clocks_differ_ && row.group != Group::kScripting && !row.has(kPubsub)) {
     has_converted_times = ExecuteByOwnersClocks(ctx);
   } else {
     Execute(ctx);
   }
+  FindUnreachedKeys(idle_times);
   // Only commands on whole values pass an expiry time on. The others may have run on excerpts.
   const bool as_values = has_converted_times && (row.group == Group::kString || row.group == Group::kGeneric);
   if (command_->pieces.empty() || plan_->MayUsePreviews()) AddEffects(ctx, as_values);

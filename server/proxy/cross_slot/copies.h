@@ -76,6 +76,11 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   // A clock that stops while the running command waits for a shard.
   int64_t HeldUs() const { return command_->held_us + MonotonicUs() - part_began_us_; }
   void RunOnKeys(CommandContext& ctx);
+  using IdleTimes = std::map<Key, uint64_t>;
+  // Returns the idle times that the copies had before.
+  IdleTimes MakeIdle(const CommandContext& ctx);
+  void FindUnreachedKeys(const IdleTimes& before);
+  void NoteUsedKeys(const CommandContext& ctx);
   void Fail(std::string_view error);
   // Ends the attempt unless it has locked them. The next one will.
   void RequireDatabases(transactions::Databases databases);
@@ -236,6 +241,7 @@ class Copies final : private transactions::TrialKeyspace, private Trial::Script 
   std::map<Key, std::vector<Effect>> replaceable_;
   std::unordered_map<int, const Key*> first_keys_;  // by slot
   std::vector<std::string> undeclared_keys_;        // the first ones of the running script
+  std::set<Key> unreached_keys_;                    // of the running command
   std::set<int> flushed_;                           // databases whose keys are all among the copies
   std::optional<std::set<Key>> keys_of_patterns_;   // while FetchKeysOfPatterns collects them
 };

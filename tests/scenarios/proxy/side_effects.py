@@ -47,6 +47,16 @@ def test_a_run_that_is_undone_keeps_idle_times_and_watches(options):
     equal(client("EVAL", "return redis.call('OBJECT', 'FREQ', ARGV[1])", 2, *KEYS), 100)
 
 
+def test_a_script_does_not_use_a_destination_that_it_never_reaches(options):
+    client = connect(ProxiedShards(options.server).target)
+    client.ok("SADD", B, "member")
+    client.ok("RESTORE", B, 0, client("DUMP", B), "REPLACE", "IDLETIME", 1000)
+    script = "redis.pcall('RPOPLPUSH', KEYS[1], KEYS[2]) return math.floor(redis.call('OBJECT', 'IDLETIME', KEYS[2]) / 500)"
+    equal([client("EVAL", script, 2, A, B), client("OBJECT", "IDLETIME", B) // 500], [2, 2])
+    client.ok("RPUSH", A, "element")  # the command now reaches the destination, and fails for its type
+    equal([client("EVAL", script, 2, A, B), client("OBJECT", "IDLETIME", B) // 500], [0, 0])
+
+
 def test_new_keys_and_full_memory(options):
     cluster = ProxiedShards(options.server, notify_keyspace_events="En")
     client, subscriber = connect(cluster.target), connect(cluster.third)
