@@ -140,9 +140,14 @@ class ShapeRun {
     // Neither can a shard whose memory is full.
     const bool any_limited =
         std::ranges::any_of(fleet_.hosts, [](const Host& each) { return each.capacity_slots != 0; });
+    // Nor can a shard with an eligible node that has synchronous replication off. The plan names only one obstacle.
+    const bool any_asynchronous = std::ranges::any_of(fleet_.hosts, [](const Host& each) {
+      return each.core != nullptr && each.knows_secret && each.sync_eligible && each.in_sync.target == 0;
+    });
+    const bool may_lack_target = !any_writes || any_limited || any_asynchronous;
     const bool lacks_eligible =
         in_sync_.target != 0 &&
-        (eligible < eligible_wanted ? waits_for("") : (!any_writes || any_limited) && waits_for("sync-eligible"));
+        (eligible < eligible_wanted ? waits_for("") : may_lack_target && waits_for("sync-eligible"));
     if (lowers_min) in_sync_.min = shape_.replicas;
     if (!lacks_memory && !lacks_sync && !lowers_min && !lacks_eligible) return;
     ++fleet_.counters["operator: changes of options"];
