@@ -92,6 +92,12 @@ bool KeyMigration::IsPresent(const Party& party) const {
   return state.reign == party.reign && state.may_commit;
 }
 
+bool KeyMigration::IsClaimed(Slot slot) const {
+  for (int n = 0; n < world_.size(); ++n)
+    if (world_.IsAlive(n) && world_.core(n).me().slots.test(slot)) return true;
+  return false;
+}
+
 void KeyMigration::Step() {
   if (!move_ || random_.Chance(0.3)) return;
   Move& move = *move_;
@@ -144,6 +150,10 @@ bool KeyMigration::Execute(Move& move) {
       return order(target, Stage::kMigrating,
                    [&](Core& c, Millis at, Effects& e) { return c.SetSlotImporting(at, slot, from.view(), e); });
     case Stage::kMigrating:
+      if (assigns_unowned_ && !IsClaimed(slot)) {
+        world_.Count("sync: slots without an owner after a forced failover");
+        return go_to(Stage::kTarget);
+      }
       return order(source, Stage::kCopy,
                    [&](Core& c, Millis at, Effects& e) { return c.SetSlotMigrating(at, slot, to.view(), e); });
     case Stage::kCopy:

@@ -21,6 +21,8 @@ class KeyMigration {
 
   void Start(Slot slot, int source, int target);
   void Abandon() { move_.reset(); }
+  // If no node claims the slot of the running migration, the operator assigns it to the target from now on.
+  void AssignUnownedSlot() { assigns_unowned_ = true; }
   bool running() const { return move_.has_value(); }
   void Step();
 
@@ -56,12 +58,14 @@ class KeyMigration {
 
   Party PrimaryOf(const NodeId& shard);
   bool IsPresent(const Party& party) const;
+  bool IsClaimed(Slot slot) const;
   bool Execute(Move& move);  // false: the step has failed
 
   World& world_;
   Random& random_;
   std::function<size_t(int)> committed_;
   std::optional<Move> move_;
+  bool assigns_unowned_ = false;
   std::map<int, Marks> marks_;
   std::map<uint64_t, cluster::MarksBySlot> marks_of_entry_;  // by uid
 };

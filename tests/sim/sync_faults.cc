@@ -281,6 +281,9 @@ void SyncRun::Recover() {
   };
   if (!world_.RunUntil(kPatienceMs / 2, settled) && !world_.violated() && world_.config().options.in_group())
     ForceLostVoters();
+  // The target of a migration may claim the slot before it learns that a forced failover has replaced it. The source
+  // then gives the slot up, and the target's successor has not inherited the claim.
+  if (forced_) keys_.AssignUnownedSlot();
   if (!world_.RunUntil(kPatienceMs / 2, settled)) return world_.Violate("no recovery: " + why);
   for (auto& [slot, history] : slots_)
     for (Part* part : {&history.owned, &history.imported})
