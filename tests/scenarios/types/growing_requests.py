@@ -196,8 +196,10 @@ def run(options, policy, send_one):
     client, other, requests = server.client(timeout_s=120), server.client(timeout_s=120), Requests(options.seed)
     fill(client)
     leave_free(client, 2 * MB if policy != "noeviction" else 16 * MB)
-    before, refusals = peak_bytes(server), 0
-    for number in range(options.rounds):
+    before, refusals, enough = peak_bytes(server), 0, options.rounds // 20 + 1
+    for number in range(2 * options.rounds):  # a seed may draw few large requests at first
+        if number >= options.rounds and refusals >= enough:
+            break
         command, reply = send_one(client, other, requests)
         what = f"request {number} of seed {options.seed}: {shown(command)}"
         refusals += isinstance(reply, Error) and b"too " in reply
@@ -205,7 +207,7 @@ def run(options, policy, send_one):
         assert peak_bytes(server) - before < CAP_BYTES, f"{(peak_bytes(server) - before) // MB} MB for {what}"
         equal(evicted_keys(client), 0, what)
         equal([code for code in client.info("errorstats") if MARK in code], [], what)
-    assert refusals > options.rounds // 20, f"only {refusals} requests have reached a limit"
+    assert refusals >= enough, f"only {refusals} requests have reached a limit"
     client.ok("FLUSHALL")
     equal(client.info("memory")["mem_queries"], "0")
 
