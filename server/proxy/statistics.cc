@@ -26,13 +26,13 @@ void KeepHighest(Ranking& ranking, size_t count) {
 
 // Each ranking has keys and their amounts in turn. A key that has migrated may be in two.
 void WriteHottest(const Replies& replies, std::span<const std::string_view> rankings, size_t count) {
-  std::map<std::string_view, int64_t> amounts;
+  std::map<std::string_view, std::vector<std::string_view>> amounts;
   for (const std::string_view ranking : rankings) {
     const std::vector<std::string_view> pairs = RawElements(ranking);
-    for (size_t i = 0; i + 1 < pairs.size(); i += 2) amounts[pairs[i]] += RawInteger(pairs[i + 1]);
+    for (size_t i = 0; i + 1 < pairs.size(); i += 2) amounts[pairs[i]].push_back(pairs[i + 1]);
   }
   Ranking hottest;
-  for (const auto& [key, amount] : amounts) hottest.emplace_back(amount, key);
+  for (const auto& [key, parts] : amounts) hottest.emplace_back(SumOf(parts), key);
   KeepHighest(hottest, count);
   replies.writer.Array(2 * std::ssize(hottest));
   for (const auto& [amount, key] : hottest) {
