@@ -164,7 +164,9 @@ def test_a_full_disk_loses_nothing(options):
     equal((error.code, server.info()["tiering_status"]), ("OOM", "full"))
     check_values(server, stored)
     volume.resize(64)
-    eventually(lambda: server.info()["tiering_status"] == "ok", 30, "the server has noticed the space")
+    # The status alone proves nothing, because the reads may have freed a little of the file.
+    eventually(lambda: figure(server, "capacity_bytes") > 11 << 20, 30, "the server has noticed the space")
+    equal(server.info()["tiering_status"], "ok")
     fill(server, range(-5000, 0))
     check_values(server, stored)
 
