@@ -13,19 +13,19 @@
 namespace tessera {
 
 bool Backlog::Append(std::string_view commands) {
-  const bool needs_block = blocks_.empty() || blocks_.back().bytes->size() + commands.size() > kBlockBytes;
+  const bool needs_block = blocks_.empty() || blocks_.back().bytes().size() + commands.size() > kBlockBytes;
   if (needs_block) {
     if (!blocks_.empty()) {
       Block& last = blocks_.back();
-      last.bytes->shrink_to_fit();
-      constexpr size_t kSharedVectorBytes = 48;
-      last.slack = sizeof last + kSharedVectorBytes + malloc_usable_size(last.bytes->data()) - last.bytes->size();
+      last.bytes().shrink_to_fit();
+      constexpr size_t kSharedStorageBytes = 64;
+      last.slack = sizeof last + kSharedStorageBytes + malloc_usable_size(last.bytes().data()) - last.bytes().size();
       slack_ += last.slack;
     }
-    blocks_.push_back({end_, std::make_shared<std::vector<char>>()});
-    blocks_.back().bytes->reserve(std::max(commands.size(), kBlockBytes));
+    blocks_.emplace_back(end_);
+    blocks_.back().bytes().reserve(std::max(commands.size(), kBlockBytes));
   }
-  std::vector<char>& bytes = *blocks_.back().bytes;
+  std::vector<char>& bytes = blocks_.back().bytes();
   bytes.insert(bytes.end(), commands.begin(), commands.end());
   end_ += static_cast<int64_t>(commands.size());
   return needs_block;
@@ -88,7 +88,7 @@ std::string_view Backlog::Read(int64_t offset) const {
   if (blocks_.empty() || offset < blocks_.front().first) return {};
   // A replica that keeps up reads the last block after every write.
   const Block& block = offset >= blocks_.back().first ? blocks_.back() : *BlockAt(offset);
-  return std::string_view(block.bytes->data(), block.bytes->size()).substr(static_cast<size_t>(offset - block.first));
+  return std::string_view(block.bytes().data(), block.bytes().size()).substr(static_cast<size_t>(offset - block.first));
 }
 
 size_t Backlog::memory_for_readers() const {
@@ -108,8 +108,9 @@ std::optional<Backlog::Write> Backlog::NextWrite(int64_t unread) const {
   for (auto block = BlockAt(next); block != std::prev(blocks_.end()); ++block) {
     if (extent.size() != 0 && block->end() - next > kExtentBytes) break;
     const int64_t end = std::min(block->end(), next + kExtentBytes);
-    write.parts.emplace_back(block->bytes->data() + (extent.end - block->first), static_cast<size_t>(end - extent.end));
-    write.owners.push_back(block->bytes);
+    write.parts.emplace_back(block->bytes().data() + (extent.end - block->first),
+                             static_cast<size_t>(end - extent.end));
+    write.owners.push_back(block->storage);
     extent.end = end;
     extent.ends_command = end == block->end();
     if (block->size() > kExtentBytes) break;

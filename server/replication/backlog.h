@@ -14,6 +14,8 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/byte_share.h"
+
 namespace tessera {
 
 class BacklogSegment;
@@ -68,10 +70,15 @@ class Backlog {
     uint64_t position = 0, checksum = 0;
     size_t size() const { return static_cast<size_t>(end - first); }
   };
+  struct Storage {
+    std::vector<char> bytes;
+    // The memory of a block that the backlog has freed and a write still keeps. The writer chooses the total.
+    protocol::ByteShare kept;
+  };
   struct Write {
     Extent extent;
     std::vector<std::string_view> parts = {};
-    std::vector<std::shared_ptr<const void>> owners = {};  // `parts` stay valid and unchanged while these exist
+    std::vector<std::shared_ptr<Storage>> owners = {};  // `parts` stay valid and unchanged while these exist
   };
   // The next extent for the file, if a reader at `unread` is far enough behind.
   std::optional<Write> NextWrite(int64_t unread) const;
@@ -89,10 +96,15 @@ class Backlog {
  private:
   // Ends where a command ends. A command that is longer than a block has one of its own.
   struct Block {
+    explicit Block(int64_t first) : first(first) {}
+    Block(const Block&) = delete;
+    ~Block() { storage->kept.Set(bytes().size() + slack); }
+
     int64_t first;
-    std::shared_ptr<std::vector<char>> bytes;  // only those of the last block change
-    size_t slack = 0;                          // the memory beyond `bytes`; it is known once the block is complete
-    int64_t size() const { return static_cast<int64_t>(bytes->size()); }
+    const std::shared_ptr<Storage> storage = std::make_shared<Storage>();
+    size_t slack = 0;  // the memory beyond the bytes; it is known once the block is complete
+    std::vector<char>& bytes() const { return storage->bytes; }  // only those of the last block change
+    int64_t size() const { return static_cast<int64_t>(bytes().size()); }
     int64_t end() const { return first + size(); }
   };
   std::deque<Block>::const_iterator BlockAt(int64_t offset) const;

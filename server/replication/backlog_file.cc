@@ -123,6 +123,9 @@ void BacklogFile::StartWrite(Backlog& backlog, Backlog::Write write) {
   extent.id = ++last_id_;
   extent.position = extent.segment->Allocate(ScratchFile::Padded(extent.size()));
 
+  // The replicas may catch up before the write ends. Its blocks must not count as data then.
+  for (const auto& owner : write.owners) owner->kept.CountIn(loop_.link_bytes());
+
   const auto ended = std::make_shared<EndedWrite>(EndedWrite{.id = extent.id});
   auto job = [ended, file = extent.segment->file(), position = extent.position, parts = std::move(write.parts),
               buffer = write_buffer_.get(), free_bytes = Reserve() + bytes_] {

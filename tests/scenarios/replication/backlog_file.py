@@ -316,6 +316,25 @@ def test_a_file_that_hangs_delays_neither_clients_nor_the_aof(options):
     equal(primary.terminate(), 0)
 
 
+@pytest.mark.sanitized
+def test_writes_to_the_file_that_no_replica_needs_any_more_evict_no_keys(options):
+    disks = SlowDisks()
+    primary = Server(options.server, prefix=disks.prefix, save="", **OPTIONS).start()
+    replica = add_replica(primary)
+    write(primary, 2)
+    primary.call("CONFIG", "SET", "maxmemory", number(primary, "used_memory") + 3 * MB, "maxmemory-policy", "allkeys-lru")
+    disks.slow_down(primary, change_s=HUNG)
+    with away(primary, replica):
+        write(primary, 20)
+        eventually(lambda: disks.waiting_calls(primary) == 1)
+    converge(primary, replica)
+    eventually(lambda: number(primary, "mem_clients_slaves") < 6 * MB, what="the backlog has freed the blocks")
+    write(primary, 1)
+    equal(number(primary, "evicted_keys"), 0)
+    disks.heal(primary)
+    eventually(lambda: number(primary, "mem_not_counted_for_evict") < 6 * MB, what="the writes have freed the blocks")
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize("kind, reason", [("tmpfs", "in memory"), ("read-only", "Read-only"), ("full", "No space")])
 def test_without_a_usable_disk_the_stream_stays_in_memory(options, kind, reason):
