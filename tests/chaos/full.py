@@ -69,6 +69,9 @@ class FullWorld(World):
         self.deployment.start()
         for shard in self.deployment.shards:
             self._fill(shard)
+        # A node takes some memory for its first redirection, which may come while another shard is filled.
+        for shard in self.deployment.shards:
+            self.make_room(shard, 0)
 
     def play(self, number, name, event):
         self.chance = random.Random(f"{self.seed}:{number}")
