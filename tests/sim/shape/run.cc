@@ -391,6 +391,7 @@ class ShapeRun {
   void LosePlaceInPeace(std::string Host::* place) {
     if (!CouldSurvive(fleet_, place) || !FlawOfSurvival(fleet_, place).empty()) return;
     // A synchronous shard elects no replica that does not confirm its writes.
+    if (in_sync_.target > 0 && in_sync_.target < shape_.replicas) return;
     for (int node = 0; node < size_ && in_sync_.target != 0; ++node)
       if (!host(node).sync_eligible || host(node).in_sync.target == 0) return;
     const shape::Shape grown = {shape_.shards + 1, shape_.replicas};
