@@ -127,6 +127,9 @@ class Generator:
             # Between members of different scores the alphabet says nothing: all get the same.
             key = words[2] if name == "ZRANGESTORE" and len(words) > 2 else words[1]
             return self._unit([("ZUNIONSTORE", key, 1, key, "WEIGHTS", 0), words])
+        if name in ("XCLAIM", "XAUTOCLAIM") and len(words) > 4 and str(words[4]).isdigit() and 0 < int(words[4]) < 600_000:
+            # A short min-idle-time would compare the servers' speed.
+            words = [*words[:4], 50_000_000, *words[5:]]
         if name in CREATE_CONSUMERS and len(words) > 3:
             # 7.2 creates the consumer even where there is nothing for it.
             commands = [("XGROUP", "CREATECONSUMER", key, *who) for key, *who in CREATE_CONSUMERS[name](words)]
