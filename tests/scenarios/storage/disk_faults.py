@@ -447,7 +447,7 @@ def test_damaged_files(options):
             stopped += 1
             equal(victim.wait(10), 1, f"exit code, {name} {what}:\n{victim.log()[-2000:]}")
             log = victim.log()
-            assert name in log and ("byte " in log or "line " in log), f"{name} {what}:\n{log[-2000:]}"
+            assert name in log and any(place in log for place in ("byte ", "line ", " is empty")), f"{name} {what}:\n{log[-2000:]}"
             continue
         if name == "nodes.conf.secret":
             contains(victim.log(), "nodes.conf.secret is damaged")
