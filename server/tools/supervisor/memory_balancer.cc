@@ -57,6 +57,8 @@ Error MemoryBalancer::ReadLoads(const std::vector<int>& numbers, std::vector<Nod
         static_cast<double>(std::max<int64_t>(info.Number("used_memory") - info.Number("mem_buffers"), 0)) / total;
     const int64_t gaps = info.Number("container_memory_limit") != 0 ? info.Number("allocator_frag_bytes") : 0;
     const bool is_loading = info.Number("loading") != 0;
+    // A loading node keeps its share and gets a part of the rest. So each step would take more from the other nodes.
+    if (is_loading && info.Text("role") == "master") return NameOfNode(number) + " is loading its files";
     // A cache that was full when it stopped evicts a few keys after its start.
     constexpr int64_t kFewKeys = 100;
     const bool is_evicting = info.Number("evicted_keys") > kFewKeys;

@@ -73,6 +73,28 @@ def test_changes_of_the_shards_survive_a_kill(options):
         equal(maxmemory_of(cluster, 1), (60 << 20) // shards)
 
 
+@pytest.mark.extended
+def test_a_loading_node_takes_no_memory_from_the_others(options):
+    cluster, limit = Supervisor(options), ["--", "--maxmemory", "60mb", "--loading-process-events-interval-bytes", 1024]
+    cluster.start("--shards", 2, *limit).wait_for_shape(2)
+    tag = next(tag for tag in "ab" if cluster.connect(1)("GET", tag) is None)
+    cluster.connect(1).pipeline(["SET", f"{{{tag}}}{number}", bytes(1000)] for number in range(1000))
+    cluster.stop()
+    cluster.start("--shards", 1, *limit, "--key-load-delay", 2000)
+    loading, other, shares = cluster.connect(1), cluster.connect(2), []
+
+    def has_loaded():
+        share = int(other.info("memory")["maxmemory"])
+        if loading.info("persistence")["loading"] == "0":
+            return True
+        shares.append(share)
+
+    eventually(has_loaded, 60)
+    assert min(shares) >= 30 * MB
+    cluster.wait_for_shape(1)
+    equal(cluster.connect().ok("DBSIZE"), 1000)
+
+
 def sum_of_container_shares(cluster):
     """Of the running nodes. The supervisor is stopped meanwhile, so that it moves no share."""
     total = 0
