@@ -147,6 +147,7 @@ struct Parts : private ServerState {
   bool is_shutting_down() const override;
   std::string_view known_as() const override;
   size_t bytes_to_propagate() const override;
+  bool is_memory_in_danger() const override { return buffers.is_in_danger(); }
   bool has_backlog() const override;
   bool has_replicas() const override;
   size_t listed_replicas() const override;

@@ -285,7 +285,7 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
     stream_marks_.pop_front();
   }
   if (!attached_ || feed_.synced() >= feed_.fed() || feed_.buffered() != 0) return;
-  if (config_.appendfsync == config::AppendFsync::kNo) return;  // who knows when it will be synced
+  if (config_.appendfsync == config::AppendFsync::kNo) return;              // who knows when it will be synced
   const bool always = config_.appendfsync == config::AppendFsync::kAlways;  // a primary may be waiting for each sync
   if (!always && !stream_marks_.empty() && now_ms - stream_marks_.back().at_ms < kMarkEveryMs) return;
   // What changes no data is not logged: the old mark goes on.
@@ -383,6 +383,7 @@ persistence::AofBaseFormat AppendOnlyFile::BaseFormat() const {
 SnapshotOptions AppendOnlyFile::BaseOptions(persistence::AofBaseFormat format) const {
   SnapshotOptions options = RdbOptions(config_, keyspace_, server_state_, stream_, now_s());
   options.info.aof_base = true;
+  options.saves_memory = [&state = server_state_] { return state.is_memory_in_danger(); };
   if (format == persistence::AofBaseFormat::kCommands) options.format = SnapshotFormat::kCommands;
   return options;
 }

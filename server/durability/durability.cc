@@ -26,12 +26,12 @@
 #include "server/execution/reply_later.h"
 #include "server/execution/server_state.h"
 #include "server/memory/memory_meter.h"
+#include "server/memory/tiering/tiering.h"
 #include "server/net/event_loop.h"
 #include "server/records/activity_log.h"
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/threads/disk_thread.h"
-#include "server/memory/tiering/tiering.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -405,6 +405,9 @@ void Durability::BeginSave(SaveReason reason) {
   SnapshotOptions options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
   // FLUSHALL is not in the stream yet. A replica that started from this file would continue with all the old keys gone.
   if (reason == SaveReason::kFlush) options.info.replication_id = {};
+  // The save after FLUSHALL must be able to hand over all its output at once; see BackgroundSave::Detach.
+  if (reason != SaveReason::kFlush)
+    options.saves_memory = [this] { return services_.server_state.is_memory_in_danger(); };
   const std::string temporary = TemporaryRdbName();
   ++saves_started_;
   save_ = BackgroundSave::ToReplacedFile(disk_, files_, config_.dbfilename, temporary, services_.keyspace, options,

@@ -15,6 +15,9 @@ constexpr size_t kChunkBytes = (64 << 10) - 64;  // a copy with its header fits 
 // The loop sends a chunk after the slice. That takes about this long, which counts as a part of the slice.
 constexpr int64_t kChunkSendUs = 50;
 constexpr size_t kUnconsumedMax = 4 << 20;
+// When a disk catches up, slowed writers take the memory of the written output. In a small container, 4 MB of new
+// output could then get the snapshot dropped.
+constexpr size_t kUnconsumedMaxInDanger = 1 << 20;
 constexpr size_t kRunOutputBytes = 256 << 10;
 constexpr int64_t kSliceUsPerScale = 100, kRunScaleMax = 4;
 // The walk pauses while this much is queued.
@@ -28,6 +31,7 @@ constexpr size_t kBehindBytes = 6 << 20, kBehindShareMax = 8;
 SnapshotJob::SnapshotJob(Reactor* loop, store::Keyspace& keyspace, const SnapshotOptions& options, Sink sink)
     : sink_(std::move(sink)),
       budget_(options.budget),
+      saves_memory_(options.saves_memory),
       capture_(keyspace, options),
       encoder_(keyspace, options),
       ended_cpu_us_(ThreadUs()) {
@@ -124,7 +128,8 @@ bool SnapshotJob::HandOver() {
     sink_({});  // readers reject an RDB without its end
     return true;
   }
-  if ((undelivered_.empty() && !output_.is_last) || unconsumed_ >= kUnconsumedMax) return false;
+  if (undelivered_.empty() && !output_.is_last) return false;
+  if (unconsumed_ >= (saves_memory_() ? kUnconsumedMaxInDanger : kUnconsumedMax)) return false;
   // A small rest is not worth a system call of its own.
   const std::string_view chunk =
       undelivered_.size() < kChunkBytes + kChunkBytes / 2 ? undelivered_ : undelivered_.substr(0, kChunkBytes);

@@ -77,6 +77,7 @@ class SnapshotJob {
 
   const Sink sink_;
   const SliceBudget budget_;
+  const std::function<bool()> saves_memory_;
   SnapshotCapture capture_;
   SnapshotEncoder encoder_;
   std::vector<const SnapshotBatch*> run_batches_;

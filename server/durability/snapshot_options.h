@@ -25,6 +25,8 @@ struct SnapshotOptions {
   persistence::RdbInfo info;  // its views are used only when the snapshot begins
   bool functions = true;
   std::function<bool(uint16_t)> slot_filter = {};
+  // While it returns true, less output waits for the consumer.
+  std::function<bool()> saves_memory = [] { return false; };
   // A slice takes a quarter of the time that others took before it. Under load the snapshot so ends before what
   // clients write meanwhile outgrows the buffer of a replica.
   SliceBudget budget = {.min_us = 25, .max_us = kSliceUs, .own_share = 1, .others_share = 4};

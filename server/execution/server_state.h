@@ -20,7 +20,8 @@ class ServerState {
   virtual std::string_view known_as() const = 0;
   // The memory of the data that waits for the AOF, the replicas and other servers.
   virtual size_t bytes_to_propagate() const = 0;
-  virtual bool has_backlog() const = 0;  // of replication
+  virtual bool is_memory_in_danger() const = 0;  // see BufferBudget
+  virtual bool has_backlog() const = 0;          // of replication
   virtual bool has_replicas() const = 0;
   // The nodes that the cluster or the group lists as replicas of this one, connected or not.
   virtual size_t listed_replicas() const = 0;

@@ -156,7 +156,8 @@ class EventLoop : public Reactor {
   // Some threads for calls that wait for others, such as asking for names: one that takes long holds up nobody else.
   // What they find comes back by Post. Throws ThreadError if not even one can be started.
   boost::asio::thread_pool& helper();
-  // The memory of all links to other servers. It causes no eviction.
+  // The memory of all links to other servers, and of the backlog's blocks that only unfinished writes keep. It causes
+  // no eviction.
   const protocol::ByteShare::Total& link_bytes() const { return link_bytes_; }
   // In place of the system's clocks, for tests. Timers go by the real one.
   void UseClock(std::function<Now()> clock) { clock_ = std::move(clock); }
