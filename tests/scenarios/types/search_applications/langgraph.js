@@ -1,5 +1,6 @@
 // Checkpoints and the store of @langchain/langgraph-checkpoint-redis: langgraph.js PORT write|read.
 const assert = require("node:assert/strict");
+const { setTimeout } = require("node:timers/promises");
 const { emptyCheckpoint, uuid6 } = require("@langchain/langgraph-checkpoint");
 const { RedisSaver } = require("@langchain/langgraph-checkpoint-redis");
 const { RedisStore } = require("@langchain/langgraph-checkpoint-redis/store");
@@ -15,6 +16,9 @@ async function write(saver, store) {
       const versions = { text: step + 1 };
       const checkpoint = { ...emptyCheckpoint(), id: uuid6(step), channel_values: { text: `${name} ${step}` }, channel_versions: versions };
       config = await saver.put(config, checkpoint, { source: "loop", step, parents: {} }, versions);
+      // The library sorts checkpoints by the millisecond in which it has saved them.
+      const saved = Date.now();
+      while (Date.now() === saved) await setTimeout(1);
     }
     await saver.putWrites(config, [["text", "pending"]], "task");
   }
