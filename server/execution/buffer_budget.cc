@@ -267,6 +267,8 @@ void BufferBudget::ScheduleReview(const BufferPolicy::Memory& memory, int64_t be
   // Sockets grow without an allocation.
   const bool charges_sockets = services_.container_memory.version == 2;
   review_at_sent_bytes_ = charges_sockets ? services_.stats.net_output_bytes + 2 * growth : UINT64_MAX;
+  // So does a large input buffer, which becomes resident only as the data arrives.
+  review_at_received_bytes_ = is_near_ ? services_.stats.net_input_bytes + growth : UINT64_MAX;
 
   constexpr int64_t kTimePerReviewTime = 20;
   const int64_t end_us = MonotonicUs();
@@ -280,6 +282,12 @@ void BufferBudget::ScheduleReview(const BufferPolicy::Memory& memory, int64_t be
   rests_until_ms_ = is_urgent || is_near_ ? 0 : end_us / 1000 + kRestMs;
   rests_until_bytes_ = meter_.Allocated() + kGrowthPerReviewMin;
   reviewed_traffic_ = Traffic(services_.stats);
+}
+
+bool BufferBudget::MayHaveGrown() const {
+  const Stats& stats = services_.stats;
+  return meter_.Allocated() >= review_at_bytes_ || stats.net_output_bytes >= review_at_sent_bytes_ ||
+         stats.net_input_bytes >= review_at_received_bytes_;
 }
 
 // A review reads files of the kernel. Ten of them a second would be a fifth of an idle server's CPU time.
@@ -315,9 +323,7 @@ void BufferBudget::Drop(const BufferHolder& holder) {
 
 void BufferBudget::EndIteration() {
   ledger_.Close();
-  const bool has_grown =
-      is_on_ && (meter_.Allocated() >= review_at_bytes_ || services_.stats.net_output_bytes >= review_at_sent_bytes_);
-  if (has_grown || (loop_.now().mono_ms() >= review_at_ms_ && !IsAtRest())) Review();
+  if ((is_on_ && MayHaveGrown()) || (loop_.now().mono_ms() >= review_at_ms_ && !IsAtRest())) Review();
   if (to_drop_.empty()) return;
   clients_to_drop_.clear();
   for (const BufferHolder& holder : std::exchange(to_drop_, {})) Drop(holder);

@@ -80,6 +80,7 @@ class BufferBudget {
   void SetSlowing(const BufferPolicy::Slowing& slowing, int64_t now_ms);
   void SettleClaims(int64_t now_ms);
   void ScheduleReview(const BufferPolicy::Memory& memory, int64_t begin_us);
+  bool MayHaveGrown() const;
   bool IsAtRest() const;
   size_t ReplyBytesMax(const Footprint& footprint) const;
   void DropLater(BufferHolder holder);
@@ -103,7 +104,7 @@ class BufferBudget {
 
   uint64_t review_at_bytes_ = 0;
   int64_t review_at_ms_ = 0;
-  uint64_t review_at_sent_bytes_ = 0;
+  uint64_t review_at_sent_bytes_ = 0, review_at_received_bytes_ = 0;
   // A server is at rest while these are not reached, and no client sends or receives anything.
   int64_t rests_until_ms_ = 0;
   uint64_t rests_until_bytes_ = 0, reviewed_traffic_ = 0;

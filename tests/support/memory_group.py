@@ -10,7 +10,7 @@ _V1, _V2 = "/sys/fs/cgroup/memory", "/sys/fs/cgroup"
 
 
 class MemoryGroup:
-    """prefix() starts a process inside; peak() and killed() tell what happened to it."""
+    """prefix() starts a process inside; kills() tells whether the kernel has ended it."""
 
     def __init__(self, limit_bytes):
         name = f"tessera-test-{os.getpid()}-{time.monotonic_ns()}"
