@@ -237,6 +237,9 @@ void SyncRun::ReplaceLostNode() {
     for (int n = 0; n < world_.size(); ++n)
       if (n != lost_node_ && IsPrimary(n) && world_.core(n).me().shard_id == lost_shard_)
         return world_.Replicate(lost_node_, n).empty();
+    // The shard's primary may still be loading its files.
+    for (int n = 0; n < world_.size(); ++n)
+      if (world_.IsAlive(n) && world_.server(n).starting) return false;
     return true;
   });
 }
