@@ -13,7 +13,6 @@ constexpr std::pair<std::string_view, ErrorKind> kErrorBeginnings[] = {
     {"ERR wrong number of arguments", ErrorKind::kWrongArity},
     {"ERR DB index is out of range", ErrorKind::kNoSuchDatabase},
     {"ERR DUMP payload version", ErrorKind::kDumpVersion},
-    {"ERR The nodes have no common protocol", ErrorKind::kNoCommonProtocol},
     {"ERR max number of clients", ErrorKind::kTooManyClients},
     {"ERR operation not permitted", ErrorKind::kNoAuth},
     {"ERR WAIT cannot be used with replica", ErrorKind::kWaitOnReplica},

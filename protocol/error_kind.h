@@ -39,7 +39,6 @@ enum class ErrorKind : uint8_t {
   kWrongArity,
   kNoSuchDatabase,
   kDumpVersion,
-  kNoCommonProtocol,
   kTooManyClients,
   kWaitOnReplica,
   kRoleChanged,  // a blocked command has ended, because its primary has become a replica

@@ -18,8 +18,8 @@
 
 namespace tessera {
 
-// An entry node offers the newest version first. proxy/wire.h marks what each version has added.
-inline constexpr int kOldestForwardingVersion = 1, kForwardingVersion = 6;
+// The version of proxy/wire.h. Both nodes must have the same.
+inline constexpr std::string_view kForwardingVersion = "6";
 
 inline std::string ForwardingProof(const cluster::Core& core, std::string_view from, std::string_view to,
                                    std::string_view challenge) {

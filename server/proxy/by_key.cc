@@ -65,7 +65,7 @@ std::optional<int> SlotOfDelegate(const Request& script) {
     }
     lead += proxy.links().OwnerOf(slot) == node ? 1 : -1;
   }
-  const bool is_suitable = lead != 0 && node != nullptr && !node->is_local && node->is_up() && node->has_version_2();
+  const bool is_suitable = lead != 0 && node != nullptr && !node->is_local && node->is_up();
   return is_suitable ? std::optional(chosen) : std::nullopt;
 }
 
@@ -247,7 +247,6 @@ void ToOwnerAsScript(const Request& request) {
   part.has_several_slots = common_slot == kSeveralSlots;
   const Session& session = request.client.session();
   if (session.fieldsets != nullptr) AppendFieldsets(session, std::nullopt, part.request);
-  if (slot != kNoKeys) AppendDirective(part.request, Directive::kSettled, {std::to_string(slot)});
   Scripts& scripts = request.client.services().scripts;
   if (request.row.is_forwarded_as(Forwarding::kScriptDigest)) {
     if (scripts.Has(request.argv[1])) AppendDirective(part.request, Directive::kCached);

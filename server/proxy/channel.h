@@ -31,7 +31,7 @@ enum class Frame : uint8_t {
   kClose,    // its unanswered requests may have been executed
   kKill,     // its client must be disconnected
   kGoodbye,  // the node shuts down, and has not executed the unanswered requests
-  // Version 3. It overtakes the unsent data too.
+  // It overtakes the unsent data too.
   kRenew,  // the stream's transaction is making progress, so its lease starts again
 };
 

@@ -70,8 +70,8 @@ class ClientStream final : public Channel::Stream {
 
   ClientStream(OutboundLink& link, Listener& listener) : link_(link.shared_from_this()), listener_(listener) {
     link.channel->Open(*this);
-    if (link.has_version_2()) AppendDirective(directives(), Directive::kSpansSlots);
-    if (link.has_version_4()) AppendDirective(directives(), Directive::kReportDraws);
+    AppendDirective(directives(), Directive::kSpansSlots);
+    AppendDirective(directives(), Directive::kReportDraws);
   }
 
   const std::shared_ptr<OutboundLink>& link() const { return link_; }

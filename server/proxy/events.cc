@@ -114,7 +114,7 @@ void Events::OnLinkUp(OutboundLink& link, bool was_cut_off) {
   if (!monitors_.empty()) feed.Send(Directive::kMonitor, {"1"});
   proxy_.script_cache().OnLinkUp(link, was_cut_off);
   feed.SendSync();
-  feed.follows_gap = was_cut_off && link.has_version_3() && !link.is_local;
+  feed.follows_gap = was_cut_off && !link.is_local;
   const bool missed_messages = was_cut_off && !feed.follows_gap;
   const bool missed = gaps_.erase(link.id) != 0 || link.owns_slots() || missed_messages;
   proxy_.ForEachClient([&](Client& client) {
@@ -178,7 +178,7 @@ void Events::Probe(const OutboundLink& link) {
 
 void Events::SendTo(const OutboundLink& link, std::string_view directives) {
   Feed* feed = FeedOf(link.id);
-  if (feed != nullptr && !link.is_local && link.has_version_2()) feed->SendEncoded(directives);
+  if (feed != nullptr && !link.is_local) feed->SendEncoded(directives);
 }
 
 void Events::SendToOthers(std::string_view directives) {

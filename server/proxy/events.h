@@ -35,7 +35,7 @@ class Events final : private PubSub::Relay {
   void AfterSync(std::function<void()> then);
   // Requests an answer of any kind.
   void Probe(const OutboundLink& link);
-  // These send directives of version 2. They leave out this node, older ones, and those that are out of reach.
+  // These leave out this node, and those that are out of reach.
   void SendTo(const OutboundLink& link, std::string_view directives);
   void SendToOthers(std::string_view directives);
   void Forget(Client& client);

@@ -263,9 +263,6 @@ std::string ForwardedSession::RefusalBySlots() {
     const Route route = {owner == nullptr ? Route::Kind::kSlotUnassigned : Route::Kind::kMoved, *slot, owner};
     if (owner != &core.me()) return ReplyFor(core, route, session_).text();
   }
-  if (conditions_->settled && !conditions_->unsettled && !session_.spans_slots &&
-      core.MigratingTo(*conditions_->settled) != nullptr)
-    return "TRYAGAIN The slot is migrating";
   if (!conditions_->slots.empty() && conditions_->slots != DigestOfSlots(core.me().slots & ~core.Migrating()))
     return std::string(kOtherSlotsError);
   if (const auto& lock = conditions_->lock;
@@ -375,7 +372,7 @@ size_t ForwardedSession::InspectReply() {
     return kFinalMark.size();
   }
   skipping_ |= is_refusal;
-  if (session_.draws == nullptr || !reports_draws_) return 0;
+  if (session_.draws == nullptr) return 0;
   const std::string push = EncodePush({"draws", EncodeDraws(*session_.draws)});
   session_.out.InsertAt(before->output, push);
   return push.size();
@@ -397,7 +394,6 @@ void ForwardedSession::Report(std::string_view push) {
 
 bool ForwardedSession::Obey(Directive directive, Argv arguments) {
   const std::string_view first = arguments.empty() ? std::string_view() : arguments[0];
-  const auto slot = [first] { return static_cast<cluster::Slot>(NumberIn(first) % cluster::kSlotCount); };
   const auto conditions = [this]() -> Conditions& {
     return conditions_ ? *conditions_ : conditions_.emplace(Conditions());
   };
@@ -447,7 +443,8 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       session_.spans_slots = true;
       break;
     case Directive::kReportDraws:
-      reports_draws_ = true;
+    case Directive::kSettled:
+    case Directive::kUnsettled:
       break;
     case Directive::kDraws:
       session_.draws = ParseDraws(first);
@@ -455,14 +452,14 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
     case Directive::kLock:
     case Directive::kTryLock:
     case Directive::kExtendLock:
-      if (arguments.size() < 3 || first.empty() || first.find(' ') != std::string_view::npos) return false;
+      if (arguments.size() < 5 || first.empty() || first.find(' ') != std::string_view::npos) return false;
       transaction_id_ = first;
       conditions().locking = directive;
       conditions().lock = {
           cluster::transactions::DecodeSlots(services_.options.debug.cross_slot_locks ? arguments[2] : ""),
           arguments[1] == "w" ? transactions::Mode::kWrite : transactions::Mode::kRead, session_.id,
-          arguments.size() > 3 ? NumberIn(arguments[3]) : 0};
-      if (arguments.size() > 4) conditions().lock->databases = NumberIn(arguments[4]);
+          NumberIn(arguments[3])};
+      conditions().lock->databases = NumberIn(arguments[4]);
       for (const auto& watched : session_.transaction.watched)
         conditions().lock->databases |= transactions::OnlyDatabase(watched.db);
       break;
@@ -494,13 +491,7 @@ bool ForwardedSession::Obey(Directive directive, Argv arguments) {
       conditions().cached = true;
       break;
     case Directive::kOwner:
-      conditions().owner = slot();
-      break;
-    case Directive::kSettled:
-      conditions().settled = slot();
-      break;
-    case Directive::kUnsettled:
-      conditions().unsettled = true;
+      conditions().owner = static_cast<cluster::Slot>(NumberIn(first) % cluster::kSlotCount);
       break;
     case Directive::kSlots:
       conditions().slots = first;
@@ -521,7 +512,7 @@ void ForwardedSession::Queue(Argv argv) {
   Transaction& transaction = session_.transaction;
   transaction.open = true;
   if (argv.empty()) return;
-  // This node may be older than the entry node, or have renamed the command.
+  // This node may lack the command, or have renamed it.
   const CommandRow* row = FindExecutable(services_.commands, argv);
   transaction.failed |= row == nullptr;
   if (row == nullptr) return;

@@ -53,7 +53,7 @@ class ForwardedSession final : public SessionLink,
  private:
   // What the directives have said about the next request.
   struct Conditions {
-    std::optional<cluster::Slot> owner = {}, settled = {};
+    std::optional<cluster::Slot> owner = {};
     std::string slots = {};
     std::optional<cluster::transactions::Locks::Request> lock = {};
     Directive locking = Directive::kLock;
@@ -61,7 +61,7 @@ class ForwardedSession final : public SessionLink,
     int query_version = 0;       // 0: no kQuery
     bool is_overdue = false;
     std::string_view answer = {};  // to a question
-    bool share = false, cached = false, unsettled = false, repeated = false, may_delegate = false;
+    bool share = false, cached = false, repeated = false, may_delegate = false;
   };
 
   bool MayRun() const;
@@ -140,7 +140,7 @@ class ForwardedSession final : public SessionLink,
   int own_version_ = 0;                    // of RESP, while a query has another; otherwise 0
   size_t credit_ = kWindowBytes;
   bool scheduled_ = false, running_ = false, skipping_ = false, ended_ = false;
-  bool waits_at_barrier_ = false, output_full_ = false, throttled_ = false, reports_draws_ = false;
+  bool waits_at_barrier_ = false, output_full_ = false, throttled_ = false;
 };
 
 }  // namespace tessera::proxy

@@ -9,8 +9,6 @@
 //                        <---   offset N       a part that is sent meanwhile keeps the stream open
 //   kClose               --->
 //   kOpen, kWroteUpTo N  --->                  with the next request
-//
-// A node before version 5 cannot report the offset, so a stream that has written to it stays open.
 #include <algorithm>
 #include <cassert>
 #include <utility>
@@ -38,7 +36,6 @@ bool RequestQueue::PrepareToClose(ClientStream& stream) {
   ClientStream::Idle& idle = stream.idle;
   if (idle.since_ms == 0) idle.since_ms = now_ms;
   if (now_ms - idle.since_ms < kIdleStreamMs) return false;
-  if (!stream.link()->has_version_5()) return !stream.has_written;
   if (!std::exchange(idle.has_requested_offset, true)) AppendDirective(stream.directives(), Directive::kReportOffset);
   return idle.offset.has_value();
 }
@@ -73,7 +70,6 @@ void RequestQueue::RestoreWrites(ClientStream& stream) {
   std::optional<EarlierWrites> earlier = TakeEarlierWrites(*stream.link());
   if (!earlier) return;
   // The offset is that of one process. OnLinkLost has dropped it if the link may lead to another one.
-  assert(stream.link()->has_version_5());
   AppendDirective(stream.directives(), Directive::kWroteUpTo, {std::to_string(earlier->offset)});
   stream.has_written = earlier->has_written;
   stream.confirmed = std::move(earlier->confirmed);

@@ -18,8 +18,7 @@ void OneShard::AddKeys(const CommandRow& row, Argv argv) {
 void OneShard::AddSlot(cluster::Slot slot) {
   const OutboundLink* owner = proxy_.links().OwnerOf(slot);
   if (slots_.empty()) node_ = owner;
-  needs_several_ |=
-      owner == nullptr || owner != node_ || !owner->has_version_2() || (!owner->is_up() && owner->is_too_old());
+  needs_several_ |= owner == nullptr || owner != node_ || (!owner->is_up() && owner->is_too_old());
   slots_.push_back(slot);
 }
 

@@ -74,10 +74,6 @@ bool OutboundLinks::HasUnreachableShard() const {
                              [](const auto& link) { return link.second->owns_slots() && !link.second->is_up(); });
 }
 
-bool OutboundLinks::AllHaveVersion(int version) const {
-  return std::ranges::all_of(links_, [version](const auto& link) { return link.second->version >= version; });
-}
-
 bool OutboundLinks::IsGivenUp(const OutboundLink* link) const {
   const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.proxy_timeout_ms;
   if (cluster_down_since_ms_ != 0 && cluster_down_since_ms_ < long_ago_ms && !services_.cluster->core().ok())
@@ -147,23 +143,20 @@ void OutboundLinks::Connect(OutboundLink& link, const cluster::NodeView& node) {
   }
   link.handshake->Send(protocol::EncodeCommand({"CLUSTER", "FORWARD"}));
   link.handshake->Await(1, [this, &link](protocol::Reply& reply) {
-    if (!reply.IsError()) return Prove(link, reply.text, kForwardingVersion);
+    if (!reply.IsError()) return Prove(link, reply.text);
     const bool is_old = IsErrorOf(reply.text, ErrorKind::kUnknownCommand, ErrorKind::kUnknownSubcommand);
     OnFailure(link, is_old ? std::string(OutboundLink::kTooOld) : "it refuses masteruser and masterauth: " + reply.text,
               true);
   });
 }
 
-void OutboundLinks::Prove(OutboundLink& link, const std::string& challenge, int version) {
+void OutboundLinks::Prove(OutboundLink& link, const std::string& challenge) {
   const cluster::Core& core = services_.cluster->core();
-  link.handshake->Send(protocol::EncodeCommand({"CLUSTER", "FORWARD", std::to_string(version), core.self().view(),
+  link.handshake->Send(protocol::EncodeCommand({"CLUSTER", "FORWARD", kForwardingVersion, core.self().view(),
                                                 ForwardingProof(core, core.self().view(), link.id.view(), challenge)}));
-  link.handshake->Await(1, [this, &link, challenge, version](protocol::Reply& reply) {
-    if (reply.IsError() && IsErrorOf(reply.text, ErrorKind::kNoCommonProtocol) && version > kOldestForwardingVersion)
-      return Prove(link, challenge, version - 1);
+  link.handshake->Await(1, [this, &link](protocol::Reply& reply) {
     // New members learn of each other and of the secret within moments, so this is no lasting refusal.
     if (reply.IsError()) return OnFailure(link, reply.text);
-    link.version = version;
     OpenChannel(link);
     const std::shared_ptr<Channel> channel = link.channel;
     channel->UseSocket(std::exchange(link.handshake, nullptr)->Release(), LinkTimeoutMs(services_.config));

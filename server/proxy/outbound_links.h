@@ -24,12 +24,7 @@ class InboundLinks;
 struct OutboundLink : std::enable_shared_from_this<OutboundLink> {
   bool is_up() const { return channel != nullptr; }
   bool owns_slots() const { return first_slot >= 0; }
-  bool has_version_2() const { return version >= 2; }
-  bool has_version_3() const { return version >= 3; }
-  bool has_version_4() const { return version >= 4; }
-  bool has_version_5() const { return version >= 5; }
-  bool has_version_6() const { return version >= 6; }
-  bool is_too_old() const { return failure == kTooOld; }  // while it is down
+  bool is_too_old() const { return failure == kTooOld; }  // it runs Redis or Valkey; only while it is down
   // Whether a probe has had no answer for so long. The link must be up.
   bool IsSilentFor(int64_t ms) const {
     return silence.is_probed && silence.ms >= ms && silence.received_bytes == channel->received_bytes();
@@ -44,9 +39,8 @@ struct OutboundLink : std::enable_shared_from_this<OutboundLink> {
   int first_slot = -1;
 
   std::shared_ptr<Channel> channel;
-  int version = kForwardingVersion;  // of the protocol, as last agreed
-  std::string run_id;                // of the process that it last reached
-  PeerState peer;                    // as that process has last reported it
+  std::string run_id;  // of the process that it last reached
+  PeerState peer;      // as that process has last reported it
   // ---- for LinkMonitor
   struct Silence {
     uint64_t received_bytes = 0;  // of the channel, when it began
@@ -85,7 +79,6 @@ class OutboundLinks {
   int AnySlot(uint64_t choice) const;
 
   bool HasUnreachableShard() const;
-  bool AllHaveVersion(int version) const;
   // Whether a request need not wait, because the link or the cluster has been down for proxy-timeout already.
   bool IsGivenUp(const OutboundLink* link) const;
   // Keys that a migration has split come together when it ends. A request waits for that while keys keep moving. The
@@ -104,7 +97,7 @@ class OutboundLinks {
  private:
   void ReadSlots();
   void Connect(OutboundLink& link, const cluster::NodeView& node);
-  void Prove(OutboundLink& link, const std::string& challenge, int version);
+  void Prove(OutboundLink& link, const std::string& challenge);
   void OpenChannel(OutboundLink& link);
   void OnConnected(OutboundLink& link, const std::string& run_id);
   void OnFailure(OutboundLink& link, const std::string& reason, bool is_refusal = false);

@@ -24,9 +24,6 @@ namespace {
 constexpr int64_t kPauseMsMax = 20;
 // So many redirections are followed at once. More of them mean that the nodes disagree.
 constexpr uint32_t kRedirectionsInRow = 3;
-// On an older node, a script fails halfway if an undeclared key has migrated. So it waits for the end of a key-by-key
-// migration, but only for about a second.
-constexpr uint32_t kAttemptsForSettledSlot = 50;
 constexpr int64_t kPatienceMs = 2000;
 // The owners send no more replies to a client with this much unread output.
 constexpr size_t kUnreadBytesMax = 32 << 20;
@@ -156,17 +153,11 @@ bool RequestQueue::Send(Part& part) {
     PauseAfter(part);
     return false;
   }
-  if (!link->has_version_2() && (part.has_several_slots || part.may_delegate)) {
-    MarkForShards(part);
-    return false;
-  }
   if (in_flight_ != 0 && MustFollowOtherShards(part, *link)) return false;
   ClientStream& stream = StreamTo(*link);
   if (std::exchange(stream.must_resume, false)) AppendDirective(stream.directives(), Directive::kResume);
   if (part.asking) AppendDirective(stream.directives(), Directive::kAsking);
-  if (part.attempts >= kAttemptsForSettledSlot) AppendDirective(stream.directives(), Directive::kUnsettled);
-  if (part.draws != nullptr && link->has_version_4())
-    AppendDirective(stream.directives(), Directive::kDraws, {EncodeDraws(*part.draws)});
+  if (part.draws != nullptr) AppendDirective(stream.directives(), Directive::kDraws, {EncodeDraws(*part.draws)});
   if (is_redirected) window_ = 1;
   if (part.is_impatient) waiting_since_ms_ = loop_.now().mono_ms();
   if (part.silence_ms_max != 0) link->silence.wants_probe = true;
@@ -554,8 +545,7 @@ void RequestQueue::RenewLocks() {
   if (parts_.front().kind != Part::Kind::kStep) transferred_bytes_ = 0;
   if (transferred_bytes_ < kProgressBytes) return;
   transferred_bytes_ = 0;
-  for (const auto& stream : streams_)
-    if (stream->link()->has_version_3()) stream->Signal(Frame::kRenew);
+  for (const auto& stream : streams_) stream->Signal(Frame::kRenew);
 }
 
 bool RequestQueue::IsOverdue(const ClientStream& stream) const {

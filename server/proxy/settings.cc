@@ -112,7 +112,7 @@ void ShareOptions(const Request& request) {
     sets_masterauth |= option->name == "masterauth";
     if (option->name == "requirepass") password = argv[i + 1];
   }
-  // Otherwise a node that has a masterauth, or an older release, would not log in with the new password.
+  // Otherwise a node that has a masterauth would not log in with the new password.
   if (password && !sets_masterauth && argv.size() % 2 == 0 &&
       (services.config.masteruser.empty() || services.config.masteruser == "default"))
     argv.insert(argv.end(), {"masterauth", *password});
@@ -124,11 +124,7 @@ void ShareScript(const Request& request) {
   Client& client = request.client;
   Services& services = client.services();
   ScriptCache& cache = client.proxy().script_cache();
-  const std::string digest = Scripts::DigestOf(request.argv[2]);
-  const bool is_new = !services.scripts.IsLoaded(digest);
-  // An older entry node does not request the scripts that it lacks.
-  if (!client.proxy().links().AllHaveVersion(2) && (is_new || SharedBody(services, shared::kScript, digest) == nullptr))
-    return ShareSetting(request);
+  const bool is_new = !services.scripts.IsLoaded(Scripts::DigestOf(request.argv[2]));
   if (!is_new && !cache.is_spreading()) return client.RunHereNow(request.row, request.argv);
   ChangeScripts(request, [&] {
     if (is_new) cache.SpreadLoad(request.argv[2]);
@@ -140,7 +136,7 @@ void ShareScriptFlush(const Request& request) {
   const bool has_stored_scripts =
       std::ranges::any_of(proxy.services().cluster->settings().state().entries,
                           [](const auto& entry) { return shared::IsOfKind(entry.first, shared::kScript); });
-  if (has_stored_scripts || !proxy.links().AllHaveVersion(2)) return ShareSetting(request);
+  if (has_stored_scripts) return ShareSetting(request);
   ChangeScripts(request, [&proxy] { proxy.script_cache().SpreadFlush(); });
 }
 

@@ -150,7 +150,7 @@ void ReadCommandLog(const Request& request) {
 // reply. So this node joins long lists itself if it can.
 void ReadAllKeys(const Request& request) {
   const bool is_list = request.row.across.merging == Merging::kJoinAggregates;
-  if (!is_list || !CurrentLinks(request).AllHaveVersion(2)) return ToAnyShard(request);
+  if (!is_list) return ToAnyShard(request);
   SendToEach(request, BeginPartsForSettledShards(request),
              [kept = std::make_shared<KeptRequest>(request)](std::span<Part> answered) {
                if (!std::ranges::all_of(answered, WasSettled)) return ToAnyShard(kept->request);

@@ -50,7 +50,7 @@ size_t CountUpToEarlyQueries(Client& client, std::span<const QueuedCommand> comm
     if (commands[next].row->queries_all_shards()) count = next + 1;
   const auto is_supported = [](const QueuedCommand& command) { return cross_slot::IsSupported(*command.row); };
   if (count == 0 || next == commands.size() || HasOneShard(client)) return 0;
-  return client.proxy().links().AllHaveVersion(6) && std::ranges::all_of(commands, is_supported) ? count : 0;
+  return std::ranges::all_of(commands, is_supported) ? count : 0;
 }
 
 // Returns what CommonSlot does, or nothing if it has refused the transaction.
@@ -133,8 +133,6 @@ void AppendCommands(Client& client, std::span<const Step> steps, Part& part) {
     const CommandRow& row = *command.row;
     part.writes |= row.can_write();
     part.has_script |= row.is_script();
-    if (row.group == Group::kScripting && part.has_keys)
-      AppendDirective(part.request, Directive::kSettled, {std::to_string(part.slot)});
     if (row.is_forwarded_as(Forwarding::kScriptDigest)) {
       const std::string* code = scripts.CodeOf(command.argv[1]);
       if (code != nullptr && sent_scripts.insert(code).second)

@@ -6,17 +6,17 @@
 //   invalidate keys                for client-side caching
 //   blocked milliseconds argv...   the request waits, for this long or for ever (0); argv continues it on another node
 //   delegated 1                    the script may write to any shard
-//   draws text                     version 4: the request was undone, and its next run needs these (EncodeDraws)
-//   offset number                  version 5: the answer to kReportOffset
+//   draws text                     the request was undone, and its next run needs these (EncodeDraws)
+//   offset number                  the answer to kReportOffset
 //   message|smessage channel text  a keyspace event, or a message to a shard channel
 //   missed                         published messages may not have reached the entry node
 //   synced number                  the answer to kSync
 //   script flush code loaded       an answer to kFindScripts; `loaded` is 1 if it has come by SCRIPT LOAD
-//   receipts                       the entry node should send kReceipt from now on; version 1 ignores it
-//   state numbers...               version 3: a PeerState; the first one precedes the first `synced`
+//   receipts                       the entry node should send kReceipt from now on
+//   state numbers...               a PeerState; the first one precedes the first `synced`
 //   gone client receiver           the receiver of kInvalidate does not exist
 //
-// Nodes of different versions use this during a rolling upgrade. A change needs a new kForwardingVersion.
+// The previous release uses this too during a rolling upgrade, and must understand what it receives.
 #pragma once
 
 #include <algorithm>
@@ -43,21 +43,20 @@ namespace tessera::proxy {
 using Argv = std::span<const std::string_view>;
 
 enum class Directive : char {
-  kState = 's',        // the client's user, database and so on (session_state.h)
-  kResume = 'r',       // stop skipping requests (forwarded_session.h)
-  kQueue = 'q',        // argv...: opens a transaction, and adds the command if there is one
-  kUnwatch = 'u',      // as UNWATCH
-  kScript = 'l',       // code: adds it to the script cache
-  kFieldset = 'f',     // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
-  kWroteAll = 'w',     // WAIT counts all writes so far as this client's
-  kAbandon = 'b',      // the entry node no longer drives the session's transaction across slots, or ends its pause
-  kForget = 'g',       // all shards have committed that transaction
-  kSpansSlots = 'v',   // version 2: see Session::spans_slots
-  kReportDraws = 'y',  // version 4: the entry node knows the push `draws`
-  // Since version 5, for a session that ends while its client is idle (idle_streams.cc).
+  kState = 's',       // the client's user, database and so on (session_state.h)
+  kResume = 'r',      // stop skipping requests (forwarded_session.h)
+  kQueue = 'q',       // argv...: opens a transaction, and adds the command if there is one
+  kUnwatch = 'u',     // as UNWATCH
+  kScript = 'l',      // code: adds it to the script cache
+  kFieldset = 'f',    // name fields...: as HIMPORT PREPARE; without arguments, as HIMPORT DISCARDALL
+  kWroteAll = 'w',    // WAIT counts all writes so far as this client's
+  kAbandon = 'b',     // the entry node no longer drives the session's transaction across slots, or ends its pause
+  kForget = 'g',      // all shards have committed that transaction
+  kSpansSlots = 'v',  // see Session::spans_slots
+  // For a session that ends while its client is idle (idle_streams.cc).
   kReportOffset = 'O',  // push the offset that WAIT would wait for
   kWroteUpTo = 'W',     // offset: as the client's former session has reported it
-  kTouch = 'U',         // items: version 6: a script has read these keys
+  kTouch = 'U',         // items: a script has read these keys
   // These apply to the next request.
   kAsking = 'a',
   kCaching = 'c',
@@ -65,15 +64,13 @@ enum class Directive : char {
   kShare = 'h',       // run it as CLUSTER APPLY does
   kCached = 'n',      // reply NOSCRIPT, without running it, unless its script is in the cache
   kOwner = 'o',       // slot: redirect it unless this node owns the slot
-  kSettled = 'e',     // slot: reply TRYAGAIN while the slot migrates key by key
-  kUnsettled = 'x',   // ignore kSettled
   kSlots = 'd',       // digest: reply OTHERSLOTS unless this node has exactly these slots, and none migrates
-  kLock = 'k',        // id r|w slots [route [databases]]: it waits for this lock; versions 3 and 6 have the last two
-  kTryLock = 't',     // version 2: the same, but it is refused instead of waiting
-  kExtendLock = 'T',  // version 2: as kTryLock, for further slots of a lock that is held
-  kDelegate = 'G',    // version 2: this node may run the script across shards (delegate.h)
-  kDraws = 'z',       // text: version 4: those of its earlier runs
-  kQuery = 'Q',       // resp: version 6: a query of a transaction that has locked all keys; it has this RESP version
+  kLock = 'k',        // id r|w slots route databases: it waits for this lock
+  kTryLock = 't',     // the same, but it is refused instead of waiting
+  kExtendLock = 'T',  // as kTryLock, for further slots of a lock that is held
+  kDelegate = 'G',    // this node may run the script across shards (delegate.h)
+  kDraws = 'z',       // text: those of its earlier runs
+  kQuery = 'Q',       // resp: a query of a transaction that has locked all keys; it has this RESP version
   // These are questions (AppendQuestion). The next request is not executed, but gets the answer.
   kIsFull = 'F',      // whether it refuses commands because of maxmemory
   kHasLibrary = 'L',  // code: whether that library is shared, and in effect
@@ -83,11 +80,15 @@ enum class Directive : char {
   kSync = 'Y',         // number
   kInvalidate = 'I',   // client receiver keys: for CLIENT TRACKING REDIRECT to a client of the owner
   kReceipt = 'R',      // on-bus pushed (receipts.h)
-  // Since version 2. `flush` is the number of the sender's latest SCRIPT FLUSH (script_cache.h).
+  // `flush` is the number of the sender's latest SCRIPT FLUSH (script_cache.h).
   kFirstFlush = 'H',   // flush: the two processes have had no link before
   kLatestFlush = 'X',  // flush
   kLoadScript = 'C',   // flush code
   kFindScripts = 'D',  // flush digests...
+  // These have no effect here. Tessera 0.5.0 sends all three, and pushes `draws` only after the first.
+  kReportDraws = 'y',
+  kSettled = 'e',
+  kUnsettled = 'x',
 };
 
 void AppendDirective(std::string& out, Directive directive, Argv arguments = {});
@@ -118,7 +119,7 @@ inline int64_t PatienceMs(int64_t node_timeout_ms) { return std::max<int64_t>(10
 // A node that has not answered a probe for so long does not count as reachable.
 inline constexpr int64_t kSilenceMsMax = 2000;
 
-// What a node reports of itself to the entry nodes (link_monitor.h). The defaults stand for an older node.
+// What a node reports of itself to the entry nodes (link_monitor.h). The defaults hold until its first report.
 struct PeerState {
   static constexpr uint64_t kUnknown = UINT32_MAX;
 

@@ -26,7 +26,7 @@ class Preview final : private TrialKeyspace {
   //
   // The result is empty if the command needs keys that it does not name, or if the copy would exceed `limit`.
   std::string Run(const Session& client, std::string_view items, size_t limit);
-  // A request without kOverlay has the empty ID.
+  // A request without kOverlay has the empty ID, and its clones end with it.
   void DropOverlays(const std::function<bool(const std::string& id)>& has_ended);
 
  private:

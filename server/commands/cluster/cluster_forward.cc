@@ -20,9 +20,7 @@ void Forward(CommandContext& ctx, ClusterShell& shell) {
     return ctx.reply.Error(error.text());
   if (ctx.argv.size() == 2) return ctx.reply.Bulk(challenge);
   if (ctx.argv.size() != 5) return ctx.reply.Error(kSyntaxError);
-  const int64_t version = protocol::ParseInt64(ctx.argv[2]).value_or(0);
-  if (version < kOldestForwardingVersion || version > kForwardingVersion)
-    return ctx.reply.Error("ERR The nodes have no common protocol for forwarding");
+  if (ctx.argv[2] != kForwardingVersion) return ctx.reply.Error("ERR The nodes have no common protocol for forwarding");
   const cluster::Core& core = shell.core();
   const cluster::NodeView* from = core.Find(ctx.argv[3]);
   const auto expected = protocol::ParseUint64(ForwardingProof(core, ctx.argv[3], core.self().view(), challenge));

@@ -4,15 +4,16 @@
 //     READ|READLAST|PREPARE|DECIDE id time anchors work  ->  [anchor, time, replies]
 //         `time` is 0 unless the work was computed from copies. `anchors` are those of the decider or of the others.
 //     RELEASE id                                         ->  1 or 0
-//     WAIT milliseconds type size group (key last-id)... ->  1 when a blocking command should try again
+//     WAIT milliseconds type size group (key last-id)... WHICH
+//                                                        ->  1 when a blocking command should try again
 //         `group` is empty, or ">" and the name of a consumer group.
-//         With a final WHICH, version 2 replies [microseconds, key] instead when it has claimed an element. The key is
-//         null unless a command of this shard alone has pushed the element at that Unix time.
+//         The reply is [microseconds, key] instead when the node has claimed an element. The key is null unless a
+//         command of this shard alone has pushed the element at that Unix time.
 //   from any node:
 //     COMMIT|RESOLVE id anchor [time]                    ->  the replies, or null
 //   from a backup, or for a command on all keys:
 //     PAUSE [WITHIN milliseconds]                        ->  OK when no transaction runs any more, or TRYAGAIN
-//     PAUSEDB [WITHIN milliseconds]                      ->  version 6: the same for the selected database
+//     PAUSEDB [WITHIN milliseconds]                      ->  the same for the selected database
 //     RESUME                                             ->  1 if the pause has lasted until now, or 0
 //   from a query over all shards, on any connection:
 //     PAUSE id                                           ->  1, or 0 while it waits for its turn
@@ -113,8 +114,6 @@ bool ClaimEntries(CommandContext& ctx, TransactionShell& shell, const store::Obj
 }
 
 void ReplyWithClaim(CommandContext& ctx, TransactionShell& shell, std::string_view key) {
-  const bool asks_which = ctx.argv.size() % 2 == 0;
-  if (!asks_which) return ctx.reply.Integer(1);
   ctx.reply.Array(2);
   ctx.reply.Integer(UnixUs());
   // The pushes of one transaction reach their shards in any order.

@@ -37,10 +37,10 @@ void Copies::RunOnAllKeys(CommandContext& ctx) {
 // The indexes have the keys as they were before the transaction. The first shard keeps the cursors of search.
 void Copies::RunQuery(CommandContext& ctx) {
   if (!has_changed_keys_ && !RequireAllSlots(ctx)) return ctx.reply.Null();
-  if (has_changed_keys_ || ctx.session.db != plan_->commands[0].db || !shards_->Of(0).node->has_version_6())
+  if (has_changed_keys_ || ctx.session.db != plan_->commands[0].db)
     Fail(
-        fmt::format("ERR '{}' is not allowed after a write or SELECT in a script with keys of several shards, or "
-                    "during an upgrade. The script has changed nothing",
+        fmt::format("ERR '{}' is not allowed after a write or SELECT in a script with keys of several shards. "
+                    "The script has changed nothing",
                     services_.commands.FullName(ctx.row)));
   Question question = {.slot = 0, .is_query = true};
   AppendDirective(question.items, Directive::kQuery, {ctx.reply.version() == 3 ? "3" : "2"});
@@ -112,8 +112,7 @@ void Copies::Scan(CommandContext& ctx) {
     AppendItem(question.items, Item::kPermit, ctx.session.db, ctx.argv);
     return std::string(protocol::RawText(Ask(std::move(question))));
   };
-  const std::string reply = shards_->Of(slot).node->has_version_6() ? TakeScanStep(ctx, /*changes=*/0, request)
-                                                                    : RunOnShards(slot, ctx.session.db, ctx.argv);
+  const std::string reply = TakeScanStep(ctx, /*changes=*/0, request);
   if (MustStop()) return ctx.reply.Null();
   if (protocol::IsRawError(reply)) return ctx.reply.Error(protocol::RawText(reply));
   const std::string_view cursor = protocol::RawText(ElementAt(reply, 0));

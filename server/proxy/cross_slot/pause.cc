@@ -36,10 +36,10 @@ class PausedCommand final : public Operation {
       return forward_(kept_.request);
     }
     const Shard& shard = shards_.all()[step.shard];
-    const bool is_brief = step.patience_ms != 0 && shard.node->has_version_3();
+    const bool is_brief = step.patience_ms != 0;
     Part part = BeginStep(shard);
     const std::string patience_ms = std::to_string(step.patience_ms);
-    const bool has_one_database = kept_.request.row.databases == NamedDatabases::kNone && shard.node->has_version_6();
+    const bool has_one_database = kept_.request.row.databases == NamedDatabases::kNone;
     const std::string_view words[] = {"CLUSTER", "TXN", has_one_database ? "PAUSEDB" : "PAUSE", "WITHIN", patience_ms};
     protocol::AppendCommand(Argv(words).first(is_brief ? 5 : 3), &part.request);
     Send({std::move(part)}, [this, is_brief](std::span<Part> answered) {

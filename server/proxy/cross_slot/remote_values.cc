@@ -235,13 +235,11 @@ void Copies::DeleteFromOverlay(const Key& key) {
 std::string Copies::Preview(const Key& key, std::string_view items) {
   std::vector<Question> questions = {QuestionAbout(key)};
   const int slot = questions[0].slot;
-  // An older owner keeps no overlay, and needs all changes each time.
-  const bool has_overlay = shards_->Of(slot).node->has_version_2();
   std::string preview;
-  if (has_overlay) AppendItem(preview, Item::kOverlay, 0, {id_});
+  AppendItem(preview, Item::kOverlay, 0, {id_});
   for (const Effect& effect : changes_[slot]) preview += effect.items();
   preview += items;
-  if (has_overlay) changes_.erase(slot);
+  changes_.erase(slot);
   AppendItem(questions[0].items, Item::kPreview, 0, {preview});
   const std::vector<Question> answered = Await(std::move(questions));
   if (answered.empty()) return {};
@@ -275,8 +273,7 @@ bool Copies::ShouldTravel(const Key& key) {
 std::string Copies::PreviewCommand(const CommandContext& ctx, const Key& key) {
   const Copy& copy = plan_->copies.at(key);
   const bool is_scan = OrderUseOf(ctx.row) == OrderUse::kCursor && ListsElements(ctx.row);
-  if (is_scan && shards_->Of(services_.keyspace.SlotOf(key.name)).node->has_version_6())
-    return TakeScanStep(ctx, copy.changes, [&](std::string_view item) { return Preview(key, item); });
+  if (is_scan) return TakeScanStep(ctx, copy.changes, [&](std::string_view item) { return Preview(key, item); });
   ++loops_.single_previews;
   std::string items;
   if (ctx.row.inspects_key() && copy.is_used && !detached_->session.no_touch)
@@ -306,8 +303,7 @@ void Copies::RunAtOwner(CommandContext& ctx, const Key& key) {
   }
   EffectsFor(key.name) = effects;
   CountEffects(command_->effects.size() - 1);
-  const int slot = services_.keyspace.SlotOf(key.name);
-  if (is_from_overlay && shards_->Of(slot).node->has_version_2()) changes_.erase(slot);
+  if (is_from_overlay) changes_.erase(services_.keyspace.SlotOf(key.name));
 }
 
 void Copies::LoadExcerpt(const CommandContext& ctx, const Key& key) {

@@ -154,8 +154,7 @@ void Shards::SetFirstWork(Plan& plan, int databases) {
 void Shards::SetUsedKeys(const Plan& plan) {
   for (const auto& [key, copy] : plan.copies) {
     if (!copy.is_used || !copy.is_at_owner || copy.changes != 0) continue;
-    Shard& shard = Of(plan.prefixes.SlotOf(key.name));
-    if (shard.node->has_version_6()) AppendItem(shard.used_keys, Item::kKey, key.db, {key.name});
+    AppendItem(Of(plan.prefixes.SlotOf(key.name)).used_keys, Item::kKey, key.db, {key.name});
   }
 }
 
@@ -177,8 +176,6 @@ Error Shards::SetQuestions(const OutboundLinks& links, std::span<Question> quest
     if (question.slot != kEveryShard && Find(question.slot) == nullptr) {
       const auto slot = static_cast<cluster::Slot>(question.slot);
       if (Error error = AddSlot(links, slot, asked)) return error;
-      // An older node can lock the slot only in the next attempt.
-      if (!Of(slot).node->has_version_2()) return std::string(transactions::kLockedByOther);
       InsertSorted(Of(slot).new_slots, slot);
     }
     for (Shard& shard : AllOf(question.slot)) {

@@ -42,8 +42,7 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
   const std::string_view verb = transactions::kVerbNames[static_cast<size_t>(step.verb)];
   part.writes = step.verb == Verb::kDecide || step.verb == Verb::kCommit || step.verb == Verb::kResolve;
   if (!shard.used_keys.empty()) AppendDirective(part.request, Directive::kTouch, {std::exchange(shard.used_keys, {})});
-  if (step.locks && !std::exchange(shard.is_locked, true))
-    AppendLock(part.request, Directive::kLock, shard, shard.slots);
+  if (step.locks && !std::exchange(shard.is_locked, true)) AppendLock(part.request, Directive::kLock, shard.slots);
   if (step.verb == Verb::kRelease) {
     protocol::AppendCommand({"CLUSTER", "TXN", verb, id_}, &part.request);
   } else if (step.verb == Verb::kCommit || step.verb == Verb::kResolve) {
@@ -51,7 +50,7 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
     part.node = nullptr;
     const std::string anchor = std::to_string(shard.anchor), time = std::to_string(shard.now_ms);
     Words words = {"CLUSTER", "TXN", verb, id_, anchor};
-    if (HasCommonTime() && step.verb == Verb::kCommit && proxy_.links().AllHaveVersion(2)) words.push_back(time);
+    if (HasCommonTime() && step.verb == Verb::kCommit) words.push_back(time);
     protocol::AppendCommand(words, &part.request);
   } else {
     const bool has_effects = kind_ == Coordinator::Kind::kComputed && step.verb != Verb::kRead;
@@ -66,15 +65,10 @@ Part Steps::PartOf(const Coordinator::Step& step, Part part) {
   return part;
 }
 
-void Steps::AppendLock(std::string& out, Directive directive, const Shard& shard,
-                       std::span<const cluster::Slot> slots) const {
+void Steps::AppendLock(std::string& out, Directive directive, std::span<const cluster::Slot> slots) const {
   const std::string list = EncodeSlots(slots), route = std::to_string(shards_.Route());
   const std::string databases = std::to_string(databases_);
-  const std::string_view arguments[] = {id_, writes_ ? "w" : "r", list, route, databases};
-  AppendDirective(out, directive,
-                  Argv(arguments).first(shard.node->has_version_6()   ? 5
-                                        : shard.node->has_version_3() ? 4
-                                                                      : 3));
+  AppendDirective(out, directive, {id_, writes_ ? "w" : "r", list, route, databases});
 }
 
 std::string Steps::HeadOfWork(const Shard& shard, Verb verb, bool has_effects) const {
@@ -121,9 +115,8 @@ Steps::Result Steps::ResultOf(const Coordinator::Step& step, const Part& part) {
 
 std::string Steps::ExtendLock(Shard& shard) {
   std::string directive;
-  if (shard.node->has_version_2())
-    AppendLock(directive, shard.renewed_ms == 0 ? Directive::kTryLock : Directive::kExtendLock, shard,
-               std::exchange(shard.new_slots, {}));
+  AppendLock(directive, shard.renewed_ms == 0 ? Directive::kTryLock : Directive::kExtendLock,
+             std::exchange(shard.new_slots, {}));
   return directive;
 }
 

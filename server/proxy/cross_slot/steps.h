@@ -46,8 +46,7 @@ class Steps {
   Result ResultOf(const Coordinator::Step& step, const Part& part);
 
  private:
-  void AppendLock(std::string& out, Directive directive, const Shard& shard,
-                  std::span<const cluster::Slot> slots) const;
+  void AppendLock(std::string& out, Directive directive, std::span<const cluster::Slot> slots) const;
   std::string HeadOfWork(const Shard& shard, Verb verb, bool has_effects) const;
   std::string AnchorsFor(Verb verb) const;
 

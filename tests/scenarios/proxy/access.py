@@ -40,8 +40,9 @@ def test_the_owner_checks_the_clients_own_user(options):
 
     # Not even a client that may do everything can open a link, or send its directives.
     direct = cluster.source.client()
-    contains(direct("CLUSTER", "FORWARD", 1, node_id(cluster.target), direct("CLUSTER", "FORWARD")), b"Only a member")
-    contains(direct("CLUSTER", "FORWARD", 1, node_id(cluster.target), 0), b"Only a member")
+    contains(direct("CLUSTER", "FORWARD", 6, node_id(cluster.target), direct("CLUSTER", "FORWARD")), b"Only a member")
+    contains(direct("CLUSTER", "FORWARD", 6, node_id(cluster.target), 0), b"Only a member")
+    contains(direct("CLUSTER", "FORWARD", 5, node_id(cluster.target), 0), b"no common protocol")
     contains(admin("", "s", 1, "default"), b"unknown command")
 
     equal(admin.pipeline([("CONFIG", "SET", "requirepass", "pw"), ("CONFIG", "GET", "masterauth")]), [b"OK", [b"masterauth", b"pw"]])
