@@ -50,10 +50,9 @@ Repair::Actions Repair::OnReport(Millis now, const NodeId& id, const Report& rep
   const auto found = peers_.find(id);
   if (found == peers_.end()) return {};
   Peer& peer = found->second;
-  peer.knows_horizons = report.horizon.has_value();
   if (report.agrees) {
     peer.agreed_digest = peer.asked_digest;
-    if (report.horizon && peer.asked_digest == ledger_.digest()) ledger_.Forget({}, *report.horizon);
+    if (peer.asked_digest == ledger_.digest()) ledger_.Forget({}, report.horizon);
     if (is_primary() && AgreesWithAllPrimaries()) ledger_.MarkCurrent();
     return {};
   }
@@ -96,7 +95,7 @@ bool Repair::AgreesWithAllPrimaries() {
 void Repair::ForgetIfAllAgree() {
   Horizon horizon = {.version = ledger_.horizon().version + 1, .members = {membership_.self}};
   for (const auto& [id, peer] : peers_) {
-    if (!peer.knows_horizons || peer.agreed_digest != ledger_.digest()) return;
+    if (peer.agreed_digest != ledger_.digest()) return;
     horizon.members.push_back(id);
   }
   std::vector<std::string> removals;
@@ -128,7 +127,7 @@ bool Repair::HasTriedAllPrimaries() {
 }
 
 Repair::Actions Repair::Reconcile(const Report& report) {
-  const Horizon horizon = report.horizon.value_or(Horizon());
+  const Horizon& horizon = report.horizon;
   const bool was_member = std::ranges::count(horizon.members, membership_.self) != 0;
   ledger_.Observe(horizon.version);
   Actions actions;

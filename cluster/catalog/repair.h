@@ -5,8 +5,8 @@
 // and the peer then compares in turn. Replicas get entries from the replication stream.
 //
 // Forgetting. A primary that holds removals also compares with the replicas. When every node has reported its digest,
-// it replaces the removals by a horizon. The other nodes take the horizon from its reports. A node that is down, or
-// that knows no horizons, therefore keeps the whole cluster from forgetting.
+// it replaces the removals by a horizon. The other nodes take the horizon from its reports. A node that is down
+// therefore keeps the whole cluster from forgetting.
 //
 // A node may restart from files that are older than a forgotten removal. It then finds its entry below a peer's
 // horizon and missing there, and discards it. A node with a slow clock can put a new entry there too. Three kinds of
@@ -41,7 +41,7 @@ struct Membership {
 struct Report {
   bool agrees = false;
   std::map<std::string, Version, std::less<>> versions;  // of all its records, unless it agrees
-  std::optional<Horizon> horizon;                        // none: the peer knows no horizons, and never forgets
+  Horizon horizon;
 };
 Report ReportOn(const Ledger& ledger, uint64_t digest);
 
@@ -72,7 +72,7 @@ class Repair {
 
  private:
   struct Peer {
-    bool busy = false, tried = false, knows_horizons = false;
+    bool busy = false, tried = false;
     uint64_t asked_digest = 0;
     std::optional<uint64_t> agreed_digest;
     Millis next_attempt_ms = 0;

@@ -102,10 +102,7 @@ constexpr TypeMetric kSearchMetrics[] = {
 const TypeDescriptor kType = {
     .name = "ft_index0",
     .module = kModule,
-    .feature = {.capability = kSearchCapability,
-                .name = "search indexes",
-                .servers = "a newer Tessera",
-                .optional = true},
+    .feature = {.capability = kSearchCapability, .name = "search indexes", .servers = "Tessera", .optional = true},
     .acl_category = "search",
     .commands = AllSearchCommands(),
     .options = Options(),

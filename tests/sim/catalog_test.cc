@@ -363,19 +363,5 @@ TEST(SharedCatalog, AnImpossibleVersionDoesNotAffectOtherEntries) {
   EXPECT_EQ(ledger.NextVersion(1000, self), before);
 }
 
-TEST(SharedCatalog, NothingIsForgottenWhileANodeKnowsNoHorizons) {
-  const cluster::NodeId self(std::string(40, 'a')), peer(std::string(40, 'b'));
-  for (const bool older : {true, false}) {
-    catalog::Ledger ledger(HashOfItem);
-    catalog::Repair repair(ledger);
-    ledger.Put("a", {.version = 5});
-    const catalog::Membership membership = {.self = self, .others = {{peer, true, true}}};
-    ASSERT_EQ(repair.Tick(0, membership).size(), 1u);
-    repair.OnReport(1, peer, {.agrees = true, .horizon = older ? std::nullopt : std::optional(catalog::Horizon())});
-    repair.Tick(100, membership);
-    EXPECT_EQ(ledger.has_removals(), older);
-  }
-}
-
 }  // namespace
 }  // namespace tessera::sim

@@ -14,11 +14,11 @@ namespace {
 using cluster::catalog::Horizon;
 using cluster::catalog::Report;
 
-// In a list of versions, the horizon follows this byte in place of an entry's name. Older nodes ignore it.
+// In a list of versions, the horizon follows this byte in place of an entry's name.
 constexpr char kHorizonMark = '\0';
 
 void WriteReport(protocol::ReplyWriter& reply, const Report& report) {
-  const std::string horizon = report.horizon->Encode();
+  const std::string horizon = report.horizon.Encode();
   if (report.agrees) return reply.Bulk(horizon);
   reply.Array(2 * static_cast<int64_t>(report.versions.size() + 1));
   reply.Bulk(kHorizonMark + horizon);
@@ -30,12 +30,13 @@ void WriteReport(protocol::ReplyWriter& reply, const Report& report) {
 }
 
 Report ParseReport(const protocol::Reply& reply) {
-  if (reply.type != protocol::Reply::Type::kArray) return {.agrees = true, .horizon = Horizon::Decode(reply.text)};
+  if (reply.type != protocol::Reply::Type::kArray)
+    return {.agrees = true, .horizon = Horizon::Decode(reply.text).value_or(Horizon())};
   Report report;
   for (size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
     const std::string& entry = reply.elements[i].text;
     if (entry.starts_with(kHorizonMark))
-      report.horizon = Horizon::Decode(std::string_view(entry).substr(1));
+      report.horizon = Horizon::Decode(std::string_view(entry).substr(1)).value_or(Horizon());
     else
       report.versions[entry] = static_cast<cluster::catalog::Version>(reply.elements[i + 1].integer);
   }

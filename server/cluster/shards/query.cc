@@ -62,7 +62,6 @@ class Query final : public Call {
   }
 
   std::vector<Command> CommandsForOwner(const cluster::NodeId& owner) const {
-    if (uses_older_form_) return {task_.older_form};
     const bool unpaused = task_.isolated && !(pause_ && pause_->Covers(owner));
     return {CommandFor({coverage::Scope::Kind::kStable}, unpaused),
             CommandFor({coverage::Scope::Kind::kMigrating}, unpaused)};
@@ -87,13 +86,6 @@ class Query final : public Call {
   }
 
   void OnOwners(std::vector<Response>& responses) {
-    const auto refuses = [this](const Response& response) {
-      return response.error && response.error.code() == ErrorCode::kOther && response.node != core_.self();
-    };
-    if (!uses_older_form_ && !task_.older_form.empty() && std::ranges::any_of(responses, refuses)) {
-      uses_older_form_ = true;
-      return AskOwners();
-    }
     for (Response& response : responses) Take(response, /*of_owner=*/true);
     merge_->Keep(responses);
     if (!attempt_->IsExact()) NoteSlotsMoved();
@@ -114,20 +106,12 @@ class Query final : public Call {
     if (response.error) return NoteError(response.node, std::move(response.error));
     for (size_t i = 0; i < response.replies.size(); ++i) {
       const std::span<protocol::Reply> elements = response.replies[i].elements;
-      const std::optional<coverage::Claim> claim = ClaimOf(elements);
-      const auto add = [&] {
-        return merge_->Add(elements.subspan(uses_older_form_ ? 1 : kClaimElements), !of_owner || i > 0);
-      };
+      const std::optional<coverage::Claim> claim = ParseClaim(elements);
+      const auto add = [&] { return merge_->Add(elements.subspan(kClaimElements), !of_owner || i > 0); };
       if (!claim || !Timed(add))
         return NoteError(response.node, shards_.Unavailable(response.node, "its reply is not valid"));
       if (of_owner) attempt_->Add(*claim);
     }
-  }
-
-  std::optional<coverage::Claim> ClaimOf(std::span<const protocol::Reply> elements) const {
-    if (!uses_older_form_) return ParseClaim(elements);
-    if (elements.empty()) return std::nullopt;
-    return coverage::Claim{.slots = DecodeSlots(elements[0].text)};
   }
 
   void NoteError(const cluster::NodeId& id, Error error) {
@@ -189,7 +173,7 @@ class Query final : public Call {
   std::function<void(Outcome)> done_;
   int attempts_ = 0;
   int64_t merge_us_ = 0;
-  bool uses_older_form_ = false, needs_pause_ = false;
+  bool needs_pause_ = false;
   std::optional<int64_t> give_up_ms_;
 
   // ---- of the current attempt

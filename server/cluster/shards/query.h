@@ -29,9 +29,6 @@ struct ShardTask {
   bool allow_partial = false;  // a shard that does not answer is left out
   bool all_keys = false;       // the parts include keys that the user may not read, and the merge must check them
   std::shared_ptr<ByteBudget> budget = std::make_shared<ByteBudget>();  // for the replies and the merge
-  // Optional. If another node refuses the task, all shards get this command instead. It replies with a bitmap of slots
-  // and then the results, and cannot cover migrating slots.
-  Command older_form = {};
   // It sees a transaction across shards wholly or not at all. If a shard reports such transactions, the query starts
   // again and pauses them. Not with `allow_partial`, because a missing shard may keep one open.
   bool isolated = false;

@@ -7,8 +7,8 @@
 //   FT._APPLY entry version body DD|KEEP ...   the receiver takes the entries that are newer than its own
 //   FT._VERSIONS node-id digest                -> the horizon if the digests agree, or else every entry and its version
 //
-// The commands carry all kinds. They have these names because older nodes and the users' ACL rules know them. An older
-// node replies OK in place of a horizon. A primary takes entries even while it refuses writes to keys.
+// The commands carry all kinds. They have these names because 0.5.0 and the users' ACL rules know them.
+// A primary takes entries even while it refuses writes to keys.
 //
 // The versions are part of the dataset, in a store::Section. Owned by Parts; loop thread.
 #pragma once

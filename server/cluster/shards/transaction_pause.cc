@@ -39,7 +39,6 @@ bool TransactionPause::Covers(const cluster::NodeId& node) const {
 }
 
 Request TransactionPause::RequestTo(const cluster::NodeId& node, const char* verb) const {
-  // An older node takes the database for a part of the ID, and pauses all.
   return {node, {{"CLUSTER", "TXN", verb, id_ + "@" + std::to_string(db_)}}};
 }
 

@@ -9,7 +9,7 @@
 //   slots      a bitmap, or empty for none
 //   targets    for MIGRATING, a list with a target's id and then its `imports`, for each target
 //
-// Nodes of different versions use this during a rolling upgrade, so it must not change.
+// The previous release uses this too during a rolling upgrade, so it must not change.
 #pragma once
 
 #include <optional>
@@ -35,7 +35,7 @@ struct Envelope {
   cluster::coverage::Scope scope;
   std::vector<std::string> patterns = {"*"};
   bool at_once = false;
-  // The query must not see a part of a transaction, but has not paused them on this node. Older nodes ignore it.
+  // The query must not see a part of a transaction, but has not paused them on this node.
   bool unpaused = false;
 };
 

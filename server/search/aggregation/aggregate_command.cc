@@ -21,8 +21,7 @@ using aggregate::Pipeline;
 using aggregate::Row;
 using aggregate::Value;
 
-// As the last argument for a shard, this allows it to send keys in place of a cursor's later rows. Older nodes ignore
-// it, and send all rows.
+// As the last argument for a shard, this allows it to send keys in place of a cursor's later rows.
 constexpr std::string_view kKeysSuffice = "WITHOUTCOUNT";
 
 // One FT.AGGREGATE command, from its arguments to its reply.

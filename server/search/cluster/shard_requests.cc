@@ -190,8 +190,7 @@ class ClusterDeletion final : public shards::Call {
  private:
   void DropIndex(const shards::Outcome& outcome) {
     if (live_->dropped) return End(std::string(kDroppedError), false);
-    // An older node refuses the task, and deletes its documents with the index.
-    if (outcome.error && outcome.error.code() != ErrorCode::kOther) return End(outcome.error, false);
+    if (outcome.error) return End(outcome.error, false);
     const bool missed = bool{outcome.missing};
     const shards::Change removal = {
         .entry = kIndexLetter + live_->schema().name, .version = shared_.NextVersion(), .cascades = true};

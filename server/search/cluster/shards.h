@@ -4,9 +4,9 @@
 //   FT._SHARD task index definition-hash ENVELOPE arguments...  ->  [CLAIM, total, timed out, key, encoded row, ...]
 //   FT._APPLY DELETE index definition-hash ENVELOPE ""          ->  [CLAIM, 0, 0]
 //
-// A last element after the rows means that a pattern had too many words. Older nodes ignore it.
+// A last element after the rows means that a pattern had too many words.
 // For FT.PROFILE, the arguments end with kProfileRequest, twice for LIMITED. The profile then follows the rows as a row
-// whose key is an integer. Older nodes take the request for an option without effect, and send no profile.
+// whose key is an integer.
 // server/cluster/shards/wire.h describes ENVELOPE and CLAIM. Loop thread.
 #pragma once
 

@@ -3,7 +3,7 @@
 //
 //   FT._APPLY SYNONYMS version previous-version index group [SKIPINITIALSCAN] term...
 //
-// Replicas and the AOF receive two commands. The second has no terms, so it changes nothing on an older node.
+// Replicas and the AOF receive two commands. The second has no terms, so it changes no synonyms.
 //
 //   FT.SYNUPDATE index group [SKIPINITIALSCAN] term...
 //   FT.SYNUPDATE index tessera-version:VERSION SKIPINITIALSCAN

@@ -179,10 +179,10 @@ Resumable ReplySpelling(protocol::ReplyWriter& reply, const SpellingRequest& req
   for (const ShardResult& result : results) {
     documents += static_cast<double>(result.total);
     for (const ShardRow& row : result.rows) {
+      if (row.values.size() < 2) continue;  // malformed
       NearCount& count = counts[row.key];
-      count.documents += row.values.empty() ? 0 : row.values[0].number;
-      const std::string_view scopes =
-          row.values.size() < 2 ? std::string_view() : row.values[1].text;  // older nodes send none
+      count.documents += row.values[0].number;
+      const std::string_view scopes = row.values[1].text;
       for (size_t i = 0; i < request.terms.size(); ++i)
         if (i >= scopes.size() || scopes[i] != kOutside) count.terms.set(i);
       if (every.IsDue()) co_yield {};

@@ -99,7 +99,7 @@ Error AddFields(Arguments arguments, Schema& schema);
 // The whole definition, with aliases and synonyms, as files and other nodes receive it.
 std::string EncodeSchema(const Schema& schema);
 std::string DecodeSchema(std::string_view encoded, Schema& schema);
-// A suffix for the encoded definition of the index `name`. DecodeSchema ignores it, also on older nodes.
+// A suffix for the encoded definition of the index `name`. DecodeSchema ignores it.
 std::string EncodeRemark(std::string_view name, std::string_view remark);
 
 struct Synonym {

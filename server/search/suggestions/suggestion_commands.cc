@@ -155,7 +155,7 @@ const TypeDescriptor kSuggestionsType = {
     .stays_when_empty = false,
     .feature = {.capability = "tessera-suggestions",
                 .name = "search suggestions",
-                .servers = "Redis 8 or a newer Tessera",
+                .servers = "Redis 8 or Tessera",
                 .needs_redis_module = true},
     .acl_category = "search",
     .commands = kSuggestionCommands,

@@ -1,9 +1,8 @@
 // Runs a LabelQuery on this node or, in a cluster, on every shard (server/cluster/shards/query.h).
 //
 //   TS._SHARD PART ENVELOPE command arguments...  ->  [CLAIM, series...]
-//   TS._SHARD command arguments...                ->  [slot bitmap, series...]
 //
-// A series is [key, [name, value ...], packed times, packed values]. Older nodes know only the second form.
+// A series is [key, [name, value ...], packed times, packed values].
 #include <algorithm>
 #include <cstring>
 #include <memory>
@@ -65,10 +64,8 @@ void WriteSeries(protocol::ReplyWriter& reply, const Found& found) {
 // The work of one node: it selects series in slices, and reads many of them on a worker.
 class LocalQuery final : public SlicedTask {
  public:
-  enum class Form : uint8_t { kWhole, kPart, kOlderPart };
+  enum class Form : uint8_t { kWhole, kPart };
 
-  // An older source claims its migrating slots, and relies on the target to report the series that it has imported.
-  // That form therefore has all series of this node.
   LocalQuery(const CommandContext& ctx, LabelQuery query, ByteBudget& budget, Form form, shards::ShardPart part)
       : services_(ctx.services),
         query_(std::move(query)),
@@ -82,7 +79,7 @@ class LocalQuery final : public SlicedTask {
                   Form form = Form::kWhole, const shards::ShardPart& part = {}) {
     ctx.services.commits.ShowOtherKey();
     const auto task = std::make_shared<LocalQuery>(ctx, std::move(query), *budget, form, part);
-    const bool at_once = form == Form::kOlderPart || (form == Form::kPart && part.at_once());
+    const bool at_once = form == Form::kPart && part.at_once();
     // An invalidation must not overtake the reply.
     const bool may_pause = MayBlock(ctx) && ctx.session.tracking == nullptr;
     if (at_once || !may_pause || ctx.services.scheduler.workers().count() == 0) return task->RunAtOnce(ctx);
@@ -107,10 +104,6 @@ class LocalQuery final : public SlicedTask {
   void Reply(protocol::ReplyWriter& reply, bool /*timed_out*/) override {
     if (memory_bound_) services_.offloads.MeasureMemory();
     if (form_ == Form::kPart && !part_.BeginReply(reply, *series_count_)) return;
-    if (form_ == Form::kOlderPart) {
-      reply.Array(static_cast<int64_t>(1 + *series_count_));
-      reply.Bulk(shards::EncodeSlots(part_.slots()));
-    }
     reply.Splice(staged_.writer());
   }
 
@@ -259,8 +252,6 @@ void QueryAllShards(CommandContext& ctx, LabelQuery query, const std::shared_ptr
                             .budget = budget,
                             .isolated = true};
   task.arguments[0] = ctx.row.name;
-  task.older_form = task.arguments;
-  task.older_form.insert(task.older_form.begin(), "TS._SHARD");
   const auto merge = std::make_shared<SeriesMerge>(ctx, std::move(query), budget);
   shards::AskShards(ctx, std::move(task), merge, [merge](protocol::ReplyWriter& reply, const shards::Outcome& outcome) {
     merge->Reply(reply, outcome);
@@ -281,19 +272,17 @@ void QueryByLabel(CommandContext& ctx) {
 }
 
 void QueryShard(CommandContext& ctx) {
-  const bool older = ctx.argv[1] != kPartForm;
-  const size_t command = older ? 1 : 2 + shards::Envelope::kArguments;
-  if (command >= ctx.argv.size()) return ctx.reply.Error(kSyntaxError);
+  const size_t command = 2 + shards::Envelope::kArguments;
+  if (ctx.argv[1] != kPartForm || command >= ctx.argv.size()) return ctx.reply.Error(kSyntaxError);
   shards::ShardPart part;
-  if (const Error error =
-          part.Begin(ctx.services.shards, older ? shards::Envelope() : shards::Envelope::Parse(ctx.argv.subspan(2))))
+  if (const Error error = part.Begin(ctx.services.shards, shards::Envelope::Parse(ctx.argv.subspan(2))))
     return ctx.reply.Error(error.text());
   const auto budget = std::make_shared<RequestBudget>(ctx);
   if (!HoldArguments(ctx, *budget)) return;
   protocol::ArgReader args(ctx.argv, command + 1);
   LabelQuery query = LabelQuery::Parse(ctx.argv[command], args);
   if (!args.ok()) return ctx.reply.Error(args.error());
-  LocalQuery::Run(ctx, std::move(query), budget, older ? LocalQuery::Form::kOlderPart : LocalQuery::Form::kPart, part);
+  LocalQuery::Run(ctx, std::move(query), budget, LocalQuery::Form::kPart, part);
 }
 
 }  // namespace tessera::time_series

@@ -179,7 +179,7 @@ void GivenSettings::ReadNext(const CommandContext& ctx, protocol::ArgReader& arg
   } else if (args.Check("LABELS")) {
     const size_t first = args.index();
     labels = NextLabels(args);
-    // An older node logged TS.ALTER as it came, without applying such options. A retention would now delete samples.
+    // A stored AOF may have a TS.ALTER that did not apply such options. A retention would now delete samples.
     if (args.ok() && !(IsReplay(ctx.session) && ctx.row.handler == Alter))
       ReadOptionsInLabels(ctx, ctx.argv.subspan(first, 2 * labels->size()), args, *this);
     if (labels->size() > kLabelsMax && !IsReplay(ctx.session))

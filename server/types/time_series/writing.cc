@@ -60,7 +60,7 @@ bool IsTooLate(CommandContext& ctx, std::string_view key, const Series& series, 
 // Adds a sample to a series that exists, and replies. Returns whether the series changed.
 bool AddSample(CommandContext& ctx, std::string_view key, const Series& stored, Sample sample,
                std::optional<DuplicatePolicy> policy, std::string_view event) {
-  // IGNORE also applies if only the command has the policy LAST. An older node stored and propagated such a sample.
+  // IGNORE also applies if only the command has the policy LAST. A stored AOF may have such a sample, which was kept.
   if (policy == DuplicatePolicy::kLast && stored.IsInsignificant(sample) && !IsReplay(ctx.session)) {
     ctx.reply.Integer(stored.samples().last().time);
     return false;

@@ -54,8 +54,8 @@ bool DecodeValue(std::string_view& bytes, int depth, Value& value) {
 
 }  // namespace
 
-// The JSON texts follow in one further column, which older nodes ignore: a list of a missing value as its mark, and
-// then of an entry for each column.
+// The JSON texts follow in one further column: a list of a missing value as its mark, and then of an entry for each
+// column.
 std::string EncodeRow(const Row& row) {
   std::string bytes;
   for (const Value& value : row) EncodeValue(value, bytes);
