@@ -192,7 +192,6 @@ bool Agent::IsElectable(const Local& local) const {
 Report Agent::OwnReport(const Local& local) const {
   const NodeView& me = core_.me();
   Report report;
-  report.revision = kReportRevision;
   report.id = me.id;
   report.address = AddressOf(me);
   report.bus_port = me.endpoint.bus_port;
@@ -203,7 +202,6 @@ Report Agent::OwnReport(const Local& local) const {
   report.time_ms = local.now;
   report.coordinator = Coordinator();
   report.hash_prefixes = core_.hash_prefixes().Text();
-  report.assigned_slots = 0;
   for (const NodeView* node : core_.all_nodes()) {
     if (node->is(kHandshake)) continue;
     report.assigned_slots += node->slot_count;

@@ -233,7 +233,7 @@ class Agent {
   bool has_survey_ = false;                                        // `answers_` are from all members
 
   // As the coordinator.
-  Verdict verdict_ = {.relays = true};
+  Verdict verdict_;
   Declaration verdict_declaration_;
   std::vector<Place> places_;
   bool owes_verdict_ = false;

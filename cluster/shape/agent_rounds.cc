@@ -45,7 +45,7 @@ bool AllHaveReports(const std::map<NodeId, Answer>& answers) {
 
 // One node of a cluster is enough to find the others, because gossip introduces them.
 bool Agent::NeedsSeeds() const {
-  if (Coordinator() != core_.self() && !relay_.is_off()) return false;
+  if (Coordinator() != core_.self()) return false;
   return core_.Figures().slots_assigned != kSlotCount ||
          std::ranges::any_of(core_.nodes(), [](const auto& entry) { return IsDown(entry.second); });
 }
@@ -64,8 +64,8 @@ Millis Agent::RefreshPause() const { return kRefreshPerNodeMs * static_cast<Mill
 
 // Whether this node queries all members. A forgotten node must call each of them, because they ignore gossip about it.
 bool Agent::Surveys(Millis now) const {
-  return Coordinator() == core_.self() || relay_.is_off() || is_forgotten_ || draining_ || awaits_reports_ ||
-         now < survey_until_ms_ || HasLongUnclaimedSlots(now);
+  return Coordinator() == core_.self() || is_forgotten_ || draining_ || awaits_reports_ || now < survey_until_ms_ ||
+         HasLongUnclaimedSlots(now);
 }
 
 // Returns whether this node's report has changed.
@@ -157,7 +157,7 @@ Request Agent::MakeRequest() const {
           .step = {},
           .routine = is_routine_,
           .wants_places = !is_survey_ && relay_.LacksPlaces(),
-          .verdict = has_verdict ? verdict_ : Verdict{.relays = verdict_.relays}};
+          .verdict = has_verdict ? verdict_ : Verdict()};
 }
 
 // A member needs no proof at its own address. So the join secret can be introduced and changed one node at a time.
@@ -246,9 +246,9 @@ void Agent::UpdateOwnRole(const Observation& observation) {
 }
 
 void Agent::UpdateVerdict(const Observation& observation) {
-  Verdict verdict = {.relays = AllAreCurrent(observation)};
+  Verdict verdict;
   places_.clear();
-  if (verdict.relays && has_survey_ && Coordinator() == core_.self()) {
+  if (has_survey_ && Coordinator() == core_.self()) {
     for (size_t i = 0; i < observation.members.size(); ++i) {
       const Member& member = observation.members[i];
       if (!member.report) continue;

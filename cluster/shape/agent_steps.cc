@@ -47,7 +47,7 @@ SlotSet PickSlotsAround(const colocation::Groups& groups, const SlotSet& from, i
 
 std::string Agent::ClaimSlots(Millis now, const Step& step, Effects& effects) {
   if (!core_.me().is(kPrimary)) return "ERR the node is not a primary";
-  SlotSet slots = step.chosen.empty() ? PickSlots(UnownedSlots(), step.slots, {}) : SlotSet();
+  SlotSet slots;
   for (const Slot slot : step.chosen) {
     if (slot >= kSlotCount) return "ERR invalid slot";
     slots.set(slot);

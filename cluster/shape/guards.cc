@@ -12,8 +12,6 @@ namespace {
 // The capacities of nodes with the same maxmemory differ a little, because each subtracts what it needs for itself.
 constexpr uint64_t kSameCapacityPercent = 90;
 
-bool AreComparable(const Member& a, const Member& b) { return a.report->revision > 0 && b.report->revision > 0; }
-
 bool AreEnough(const Report& primary, const Members& replicas) {
   const WriteMinimum minimum = {primary.min_replicas, primary.durability.min_sync_replicas};
   return minimum.IsMetBy(std::ssize(replicas), std::ranges::count_if(replicas, IsEligible));
@@ -26,8 +24,7 @@ Members OthersIn(const Shard& shard, const Member& node) {
 }
 
 std::string LacksSync(const Member& node, const Member& holder) {
-  if (!AreComparable(node, holder) || node.report->durability.synchronous() || !holder.report->durability.synchronous())
-    return {};
+  if (node.report->durability.synchronous() || !holder.report->durability.synchronous()) return {};
   return fmt::format("{} has target-sync-replicas 0, but {} replicates synchronously", node.label, holder.label);
 }
 
@@ -61,7 +58,7 @@ std::optional<Plan> FindMissingCopy(const Shard& from, const Shard& to, const Sh
 }  // namespace
 
 std::string WeakerDurability(const Member& node, const Member& holder) {
-  if (std::string text = LacksSync(node, holder); !text.empty() || !AreComparable(node, holder)) return text;
+  if (std::string text = LacksSync(node, holder); !text.empty()) return text;
   const Durability &own = node.report->durability, &other = holder.report->durability;
   const auto lower = [&](std::string_view option) {
     return fmt::format("{} has a lower {} than {}", node.label, option, holder.label);
@@ -102,9 +99,7 @@ bool CanSpare(const Shard& shard, const Member& replica) {
   std::erase_if(rest, [&](const Member* member) { return member == &replica || !IsSynced(member); });
   // With a limited target, a replica outside the in-sync set is admitted only when a place is free.
   const auto confirms = [&](const Member* member) {
-    const Report& report = *member->report;
-    return report.in_sync || report.revision == 0 ||
-           (IsEligible(member) && primary.durability.target_sync_replicas > 0);
+    return member->report->in_sync || (IsEligible(member) && primary.durability.target_sync_replicas > 0);
   };
   // Even if writes need no replica, a failover needs one in the set.
   const int for_failover = primary.durability.synchronous() && std::ranges::any_of(rest, CanConfirm) ? 1 : 0;

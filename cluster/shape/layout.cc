@@ -188,10 +188,8 @@ Layout MakeLayout(const Observation& observation, const Shape& shape, bool may_s
     return (eligible_per_shard == 0 || IsEligible(&spare) || !IsEligible(&member)) &&
            (!foreign.contains(&spare) || foreign.contains(&member));
   };
-  // A node of Tessera 0.4 does not report the option, so a mixed cluster keeps the members that its planner chooses.
   const bool all_vote = std::ranges::all_of(all, [](const Member* member) { return member->report->wants_all_voters; });
-  if (AllAreCurrent(observation))
-    ExchangeForSurvival(layout.staying, candidates, {shards, shape.replicas}, all_vote, may_replace);
+  ExchangeForSurvival(layout.staying, candidates, {shards, shape.replicas}, all_vote, may_replace);
   const std::set<const Member*> stays(layout.staying.begin(), layout.staying.end());
   layout.wanted_shards = CountWantedShards(observation, shape, static_cast<int>(stays.size()), may_shrink);
 

@@ -66,11 +66,6 @@ struct Durability {
 
 inline constexpr std::string_view kComparesWithReplicas = "has restarted, and compares its data with its replicas";
 
-// A report of revision 0 comes from Tessera 0.1. It lacks the fields from `durability` on. Revision 1 comes from
-// Tessera 0.2 and 0.3, whose planners choose the spares by their names alone. Their nodes ignore Step::further, and
-// Step::chosen in a claim.
-inline constexpr int kReportRevision = 2;
-
 struct Place {
   NodeId id;
   std::string zone, host;
@@ -80,7 +75,7 @@ struct Place {
 
 // A node's report about itself.
 struct Report {
-  int revision = 0;
+  int revision = 2;  // constant; 0.5.0 reads it
   NodeId id;
   Address address;
   uint16_t bus_port = 0;
@@ -122,17 +117,16 @@ struct Report {
   bool in_sync = false;                 // as a replica, it is in its primary's in-sync set
   bool out_of_memory = false;           // its last import did not fit into its maxmemory
   uint64_t functions = 0, indexes = 0;  // digests; 0 if there are none
-  int assigned_slots = -1;              // the slots whose owners it knows; -1 if it does not say
+  int assigned_slots = 0;               // the slots whose owners it knows
   std::vector<NodeId> returned;         // idle members whose names it has seen on nodes with duties
 
-  // Slots that are used together. Tessera 0.2 lacks these fields, so it counts as having the option off.
+  // Slots that are used together.
   bool colocates = false;
   int max_imbalance_percent = 0;
   bool defers_gathering = false;  // its last migration for a group has not succeeded, and it is too early for another
   colocation::Groups used_together;
   colocation::KeptGroups kept;
 
-  // Tessera 0.4 lacks the fields from here on.
   bool wants_all_voters = false;  // cluster-voters all
   bool can_be_borrowed = false;   // it would take a step of the kind kBorrow
 
@@ -147,7 +141,7 @@ struct Step {
     kReplicate = 1,      // become a replica of `other`
     kRelease = 2,        // stop being a replica, and drop the data
     kFailOver = 3,       // take over from the primary
-    kClaim = 4,          // take `slots` slots that have no owner
+    kClaim = 4,          // take the `chosen` slots, which have no owner
     kMigrate = 5,        // move `slots` slots to `other`
     kForget = 6,         // forget `other` and `further`
     kCopyFunctions = 7,  // replace the function libraries by those of `other`
@@ -158,7 +152,7 @@ struct Step {
   NodeId other = {};
   int slots = 0;
   Millis report_ms = 0;           // Report::time_ms of that node, when the step was planned
-  std::vector<Slot> chosen = {};  // for kClaim and kMigrate; if there are none, the node chooses the slots
+  std::vector<Slot> chosen = {};  // for kClaim, and for a kMigrate whose slots the node must not choose
   std::vector<NodeId> further = {};
 
   bool operator==(const Step&) const = default;
@@ -169,7 +163,7 @@ enum class State : uint8_t { kOff = 0, kForming = 1, kWorking = 2, kWaiting = 3,
 
 // The result of the coordinator's last round.
 struct Verdict {
-  bool relays = false;        // the sender knows of no older node, so the others need not query each other
+  bool relays = true;         // constant; without it, a node of 0.5.0 queries all others
   State state = State::kOff;  // kOff if there is no result
   std::string detail = {};
   uint64_t view = 0;    // a digest of the nodes and their duties, as the cluster bus showed them

@@ -35,7 +35,6 @@ std::vector<int> Surpluses(const std::vector<Shard>& shards) {
 // A node gets the functions and indexes of `owner` before its first slots. It may have older ones from an earlier role.
 std::optional<Plan> PrepareForSlots(const Member& node, const Member& owner) {
   const Report &own = *node.report, &wanted = *owner.report;
-  if (own.revision == 0 || wanted.revision == 0) return std::nullopt;
   if (own.functions != wanted.functions && (own.slots == 0 || own.functions == 0))
     return StepFor(node, Step::Kind::kCopyFunctions,
                    fmt::format("copying the functions from {} to {}", owner.label, node.label), owner.id);
@@ -46,8 +45,8 @@ std::optional<Plan> PrepareForSlots(const Member& node, const Member& owner) {
 }
 
 Plan Claim(const Layout& layout, const Shard& to, int count, int unowned) {
-  // The node takes the first slots that have no owner in its own view.
-  if (const int known = to.primary->report->assigned_slots; known >= 0 && known < kSlotCount - unowned)
+  // The node must first learn of the slots that the others have claimed.
+  if (to.primary->report->assigned_slots < kSlotCount - unowned)
     return {State::kWorking, fmt::format("waiting for {} to learn which slots are assigned", to.primary->label)};
   const Shard& largest = *std::ranges::max_element(layout.shards, {}, &Shard::slots);
   if (largest.slots() > 0)
@@ -56,12 +55,11 @@ Plan Claim(const Layout& layout, const Shard& to, int count, int unowned) {
                  count);
 }
 
-// Every claim names its slots, so that the claims cannot overlap. An older node would choose its own, and goes alone.
+// Every claim names its slots, so that the claims cannot overlap.
 std::optional<Plan> ClaimUnowned(const Observation& observation, const Layout& layout,
                                  const std::vector<int>& surpluses) {
   const SlotSet& slots = observation.unowned;
   const int unowned = static_cast<int>(slots.count());
-  const bool together = AllAreCurrent(observation);
   std::optional<Plan> plan;
   size_t next = slots._Find_first();
   for (size_t needy = 0; needy < surpluses.size() && next < slots.size(); ++needy) {
@@ -70,7 +68,6 @@ std::optional<Plan> ClaimUnowned(const Observation& observation, const Layout& l
       chosen.push_back(static_cast<Slot>(next));
     if (chosen.empty()) continue;
     Plan claim = Claim(layout, layout.shards[needy], static_cast<int>(chosen.size()), unowned);
-    if (!together) return claim;
     if (!claim.steps.empty() && claim.steps.front().kind == Step::Kind::kClaim)
       claim.steps.front().chosen = std::move(chosen);
     AddStep(plan, std::move(claim));

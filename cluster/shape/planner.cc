@@ -177,12 +177,6 @@ bool AllColocate(const Observation& observation) {
   });
 }
 
-bool AllAreCurrent(const Observation& observation) {
-  return std::ranges::none_of(observation.members, [](const Member& member) {
-    return member.report && member.report->revision < kReportRevision;
-  });
-}
-
 std::string DrainRefusal(const Observation& observation, const Shape& shape) {
   return ShrinkRefusal(MakeLayout(observation, WritableShape(observation, shape), /*may_shrink=*/true));
 }

@@ -43,9 +43,6 @@ struct Observation {
 // Whether every reachable node has cluster-colocate-slots on. Any other node might split the groups again.
 bool AllColocate(const Observation& observation);
 
-// Whether no node reports an older revision. Such a node runs its own planner, which must come to the same layout.
-bool AllAreCurrent(const Observation& observation);
-
 enum class Role { kPrimary, kReplica, kJoining, kSpare, kDraining, kDrained, kFailed };
 std::string_view NameOf(State state);
 std::string_view NameOf(Role role);

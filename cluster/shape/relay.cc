@@ -28,7 +28,6 @@ uint64_t DigestOf(const std::vector<Place>& places) {
 void Relay::OnRequest(const Request& request, const Report& own) {
   covered_ = std::exchange(sent_, own);
   if (covered_ && covered_->coordinator != own.coordinator) covered_.reset();
-  is_off_ = !request.verdict.relays;
   Declaration merged = request.declaration;
   merged.Merge(own.declaration);
   if (merged != request.declaration || request.verdict.state == State::kOff) {
@@ -39,7 +38,6 @@ void Relay::OnRequest(const Request& request, const Report& own) {
 }
 
 void Relay::OnCoordinatorsReport(const Report& report) {
-  is_off_ |= report.revision < kReportRevision;
   if (report.places.empty()) return;
   places_ = report.places;
   std::ranges::sort(places_, {}, &Place::id);

@@ -20,8 +20,6 @@ class Relay {
   void OnRequest(const Request& request, const Report& own);
   void OnCoordinatorsReport(const Report& report);
 
-  // The cluster has older nodes, which expect every node to query all others.
-  bool is_off() const { return is_off_; }
   const Verdict& verdict() const { return verdict_; }
   // Whether the verdict may be shown. `done` also requires that nothing has changed here since its reports.
   bool IsCurrent(const Report& own, uint64_t view) const;
@@ -30,7 +28,6 @@ class Relay {
   const Place* FindPlace(const NodeId& id) const;
 
  private:
-  bool is_off_ = false;
   Verdict verdict_;
   std::optional<Report> sent_, covered_;  // this node's last two reports to the coordinator
   std::vector<Place> places_;             // ordered by ID

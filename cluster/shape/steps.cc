@@ -344,7 +344,7 @@ class Rules {
   // During an exchange `from` has one replica fewer, which must not stop its writes. That costs nothing if it has no
   // slots, or a stand-in.
   Finding FindExchange(const Shard& from) const {
-    const bool is_free = all_current_ && (from.slots() == 0 || HasStandIn(from));
+    const bool is_free = from.slots() == 0 || HasStandIn(from);
     if ((any_down_ && !is_free) || !layout_.dissolved.empty()) return {};
     const Members movable = MovableReplicas(from);
     for (const Member* replica : StayingReplicas(from)) {
@@ -480,7 +480,6 @@ class Rules {
   const Shape& shape_;
   const Layout& layout_;
   const bool any_down_ = std::ranges::any_of(observation_.members, &Member::down);
-  const bool all_current_ = AllAreCurrent(observation_);
   Members primaries_;
 };
 

@@ -31,7 +31,7 @@ class PlannerTest : public testing::Test {
     member.slots = report.slots = slots;
     member.primary = report.primary = primary;
     member.shard = primary.empty() ? member.id : primary;
-    report.revision = kReportRevision;
+    report.assigned_slots = kSlotCount;
     report.replica = report.in_sync = report.electable = report.settled = !primary.empty();
     report.serves = report.synced = report.volunteers = report.accepts_writes = true;
     observation_.members.push_back(member);
@@ -204,16 +204,13 @@ TEST_F(PlannerTest, DoesNotFailOverToANodeThatPromisesLessOrIsTooSmall) {
   EXPECT_EQ(OnlyStepFor(3), Step());
 }
 
-TEST_F(PlannerTest, ComparesNothingWithAReportThatLacksTheFields) {
+TEST_F(PlannerTest, ANewShardNeedsTheDurabilityAndTheFunctionsOfTheOthers) {
   for (size_t index = 0; index < 6; ++index) {
     ReportOf(index).durability.persistence = Persistence::kAof;
     ReportOf(index).functions = 7;
   }
   Add(0, {});
   Add(0, IdOf(6));
-  ReportOf(6).revision = ReportOf(7).revision = 0;
-  EXPECT_EQ(OnlyStepFor(4).kind, Step::Kind::kMigrate);
-  ReportOf(6).revision = kReportRevision;
   EXPECT_EQ(PlanFor(4).state, State::kWaiting);
   ReportOf(6).durability.persistence = Persistence::kAofAlways;
   EXPECT_EQ(OnlyStepFor(4).kind, Step::Kind::kCopyFunctions);
@@ -222,8 +219,6 @@ TEST_F(PlannerTest, ComparesNothingWithAReportThatLacksTheFields) {
 TEST_F(PlannerTest, GivesTheThirdZoneAPlace) {
   SetZones("abbbaaccc");
   EXPECT_EQ(PlanFor(3).detail, "making node-6 a replica of node-2");
-  ReportOf(8).revision = 1;
-  EXPECT_EQ(PlanFor(3).state, State::kDone);
 }
 
 TEST_F(PlannerTest, KeepsTheOrderOfNamesIfThatSurvives) {
@@ -339,8 +334,6 @@ TEST_F(PlannerTest, FormsInTwoRounds) {
   std::vector<Slot> claimed;
   for (const Step& step : PlanFor(3).steps) claimed.insert(claimed.end(), step.chosen.begin(), step.chosen.end());
   EXPECT_TRUE(std::ranges::equal(claimed, std::views::iota(0, int{kSlotCount})));
-  ReportOf(5).revision = 1;
-  EXPECT_EQ(OnlyStepFor(3).kind, Step::Kind::kClaim);
 }
 
 TEST_F(PlannerTest, ForgetsAllDeadNodesInOneStep) {
