@@ -11,7 +11,7 @@ namespace tessera::cluster {
 
 // The numbers are sent on the bus.
 enum class CopyState : uint8_t {
-  kUnknown = 0,   // Redis, Valkey and older versions do not report it
+  kUnknown = 0,   // Redis and Valkey do not report it
   kStarting = 1,  // the node is loading its own files
   kLoading = 2,   // the node is loading a full synchronisation
   kForeign = 3,   // another shard's data, or nothing

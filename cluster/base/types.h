@@ -142,7 +142,6 @@ struct FailoverOptions {
 // Where a node runs, as digests of the names. 0 is unknown. Only nodes that spread the voters report it.
 struct Placement {
   uint64_t zone = 0, host = 0;
-  uint64_t rule = 0;  // by which the node chooses the voters; 0 in version 0.4.0
   bool operator==(const Placement&) const = default;
 };
 

@@ -85,7 +85,7 @@ bool Keyring::Parse(std::string_view text) {
   std::optional<Secret> secret;
   std::vector<Secret> former;
   std::set<NodeId> holders;
-  // Files of older versions have no checksum.
+  // Files that earlier releases have stored may have no checksum.
   if (!text.starts_with(kFileMark)) return false;
   text.remove_prefix(kFileMark.size());
   const std::string_view checksum = text.substr(0, text.find('\n'));

@@ -76,7 +76,7 @@ enum Ability : uint16_t {
   kWitness = 128,              // a state: it has `failover-witness yes`
   kStops = 256,                // a state: it is shutting down (voting/departure.h)
   kKeepsInSyncRecords = 512,   // in_sync.h
-  kReadsSlotTransfers = 1024,  // slot_transfers.h
+  kReadsSlotTransfers = 1024,  // slot_transfers.h; only 0.5.0 reads it
   kSharesSettings = 2048,      // understands SettingsReport and CLUSTER SYNCSHARED
   kHasSettings = 4096,         // a state: see SettingsReport::in_use
   kAbstains = 8192,            // a state: see Options::abstains

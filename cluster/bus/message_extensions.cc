@@ -27,7 +27,7 @@
 //      type 0x7413 lineage    history u64, offset u64, best guess u64, forks; likewise
 //                             fork := epoch u64, offset u64, history u64, parent u64
 //      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms)
-//      type 0x7421 placement  zone u64, host u64, rule u64 (not from 0.4.0)
+//      type 0x7421 placement  zone u64, host u64, rule u64 (always 1; 0.5.0 reads it)
 //      type 0x7422 ping time  u64, by the clock of the node that sends the ping; the pong repeats it
 //      type 0x7430 process    number u64, question u64, answer u64, original u64
 #include "cluster/bus/message_extensions.h"
@@ -142,7 +142,7 @@ void WritePlacement(FieldWriter& w, const Placement& placement) {
   w.U16(0);
   w.U64(placement.zone);
   w.U64(placement.host);
-  w.U64(placement.rule);
+  w.U64(/*rule=*/1);
 }
 
 void WritePingTime(FieldWriter& w, Millis ping_ms) {
@@ -370,7 +370,7 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       e.failover = FailoverOptions{payload.U32(), payload.U32()};
       break;
     case kPlacement:
-      e.placement = Placement{payload.U64(), payload.U64(), payload.left() != 0 ? payload.U64() : 0};
+      e.placement = Placement{payload.U64(), payload.U64()};
       break;
     case kPingTime:
       e.ping_ms = static_cast<Millis>(payload.U64());

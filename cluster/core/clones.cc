@@ -12,9 +12,6 @@
 //
 // The answer cannot be a late message of a process that has ended, so the verdict is final. It has to be: the clone's
 // data is outdated, and it would otherwise take the node's place during the next restart.
-//
-// Tessera 0.4.0 and older send no process number. Such an original is known by its address, and keeps its place only
-// while it answers. Such a clone is rejected for as long as its link lasts, but it does not leave the bus.
 #include <algorithm>
 
 #include "cluster/core/core_impl.h"
@@ -44,15 +41,7 @@ bool Core::Impl::ComesFromOriginal(const Received& r) const {
   if (IsSameProcess(link, node)) return true;
   if (link.original != 0 || ConnectedProcess(node) != 0) return false;
   // Without a proof, the credentials were its address.
-  if (!link.proven || SamePlace(EndpointFrom(r), node.endpoint)) return true;
-
-  // An older version may connect from another interface. A node keeps one link, so a second caller is a clone.
-  const bool answers = node.outbound_connected && links.at(node.outbound).abilities != 0;
-  if (!answers || link.process != 0 || !r.header.ip.empty() || r.header.bus_port != node.endpoint.bus_port)
-    return false;
-  if (node.inbound == 0) return true;
-  const Link& present = links.at(node.inbound);
-  return present.peer_ip == link.peer_ip || now - present.received_ms > options.node_timeout_ms;
+  return !link.proven || SamePlace(EndpointFrom(r), node.endpoint);
 }
 
 // ---- the exchange ----
@@ -70,7 +59,7 @@ void Core::Impl::AddProcess(Link& link, const NodeView* peer, Extensions& x) {
 
 void Core::Impl::LearnProcess(const Received& r, const Extensions& x) {
   Link& link = *r.link;
-  link.introduced |= x.process || x.challenge || x.proof || !(r.header.abilities & kProvesItself);
+  link.introduced |= x.process || !(r.header.abilities & kProvesItself);
   if (x.process) {
     link.process = x.process->number;
     link.answer_owed = std::max(link.answer_owed, x.process->question);

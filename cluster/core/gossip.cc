@@ -300,7 +300,7 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
     map_changed = true;
     WantSave();
   }
-  // A primary of an older version knows no shards, and each of its replicas has drawn an id for it.
+  // A primary that runs Redis 7.0 knows no shards, and each of its replicas has drawn an id for it.
   if (NodeView* primary = nodes.PrimaryOf(*sender)) {
     SetShard(sender, primary->shard_id);
   } else if (extensions.shard_id && !extensions.shard_id->empty()) {

@@ -191,7 +191,7 @@ std::string Core::Impl::StateText() const {
     AppendNodeLine(text, *node, std::nullopt);
     text += '\n';
   }
-  // Other servers and older versions would skip a variable, and look for keys in the wrong slots. They refuse a line
+  // Other servers would skip a variable, and look for keys in the wrong slots. They refuse a line
   // with three fields.
   if (std::string rules = hash_prefixes.Text(); !rules.empty()) {
     std::ranges::replace(rules, ' ', ',');

@@ -113,11 +113,9 @@ void Core::Impl::RefuseOtherHashPrefixes(const Received& r) {
   if (now < next_prefixes_note_ms && h.type != MessageType::kMeet) return;
   next_prefixes_note_ms = now + kNoteEveryMs;
   if (h.hash_prefixes.empty() && h.abilities != 0 && h.slots.none())
-    return Say(
-        Severity::kNotice,
-        "Offering the cluster-hash-prefixes to node {} at {}:{}. It can join only if it is empty, and its version "
-        "knows that option",
-        h.sender.view(), r.event.peer_ip, h.port);
+    return Say(Severity::kNotice,
+               "Offering the cluster-hash-prefixes to node {} at {}:{}. It can join only if it is empty",
+               h.sender.view(), r.event.peer_ip, h.port);
   Say(Severity::kWarning, "Refusing node {} at {}:{}: its cluster-hash-prefixes are {}, and this node has {}",
       h.sender.view(), r.event.peer_ip, h.port, h.hash_prefixes.Description(), hash_prefixes.Description());
 }

@@ -141,8 +141,8 @@ Error Core::Impl::SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slo
 }
 
 // If only the source gets SETSLOT NODE, the two nodes redirect to each other. So the source sends the target an UPDATE
-// about the target itself, which older versions ignore. The target must not act on a missing claim alone: the slot may
-// have gone to a third node, which would then drop its keys.
+// about the target itself, which Redis and Valkey ignore. The target must not act on a missing claim alone: the slot
+// may have gone to a third node, which would then drop its keys.
 void Core::Impl::ReportGivenSlots(const NodeView& target, const SlotSet& slots) {
   if (slots.none() || target.abilities == 0 || !target.outbound_connected) return;
   Message message = MakeMessage(MessageType::kUpdate);

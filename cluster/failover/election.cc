@@ -334,12 +334,13 @@ Decisions Election::RequestVotes(const NodeView& primary, bool manual) {
   attempt_.voters_version = view_.voters().version;
   attempt_.needed = view_.quorum().majority();
   attempt_.epoch = view_.current_epoch + 1;
-  // Older versions know no queue, and repeat each request at once. Only another epoch breaks the tie with them.
-  // But a skip overtakes requests whose senders do not notice it, and the queue then waits a second for those. A node
-  // that reports its placement knows the queue.
-  const auto may_be_older = [](const NodeView* node) { return !node->placement && !Failed(*node); };
-  if (has_collided && ++attempt_.collisions > kCollisionsWithoutSkip &&
-      std::ranges::any_of(view_.nodes.all(), may_be_older))
+  // Redis and Valkey know no queue, and may repeat a request at once. Only another epoch breaks the tie with them.
+  // But a skip overtakes requests whose senders do not notice it, and the queue then waits a second for those.
+  const auto is_of_other_vendor = [this](const NodeView* node) {
+    return view_.AbilitiesOf(*node) == 0 && !Failed(*node);
+  };
+  const bool keeps_colliding = has_collided && ++attempt_.collisions > kCollisionsWithoutSkip;
+  if (keeps_colliding && std::ranges::any_of(view_.nodes.all(), is_of_other_vendor))
     attempt_.epoch += random_() % kSkipChoices;
   // Replicas that passed on the failure of a primary that responds again could keep it failed for ever, in turns.
   const bool responds = primary.outbound_connected && primary.ping_sent_ms == 0;

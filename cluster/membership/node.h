@@ -40,7 +40,7 @@ struct NodeView {
   FailureReports failure_reports;
   NodeId shard_id;
   std::string human_nodename;
-  std::string zone;  // not saved, because Redis and older versions refuse a nodes.conf with it
+  std::string zone;  // not saved, because Redis refuses a nodes.conf with it
   Endpoint endpoint;
   NodeId primary;  // of a replica
   Epoch config_epoch = 0;
@@ -50,7 +50,7 @@ struct NodeView {
   uint64_t voters_version = 0;
   bool votes_again = false;                 // see VotesAgain()
   bool claims_slots = false;                // in its last message, whether or not it owns them in this table
-  std::optional<FailoverOptions> failover;  // other servers and older versions do not report them
+  std::optional<FailoverOptions> failover;  // other servers do not report them
   std::optional<Placement> placement;
   MemberReport member;
   std::optional<SettingsReport> settings;

@@ -18,7 +18,7 @@ struct Member {
   bool reachable = true;
   // These come from the bus.
   bool has_reported = false;  // since this process started; otherwise the others are unknown
-  bool unsupported = false;   // it is another server, or an older version
+  bool unsupported = false;   // it is another server
   Stamp stamp = {};
   bool pending = false;  // it has accepted a change, and does not know the outcome
   bool foreign = false;  // it has the settings of another cluster; the agent sets this, and `unsupported` with it

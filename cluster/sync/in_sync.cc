@@ -281,7 +281,7 @@ void InSync::CheckSupport(Decisions& out) {
   const NodeId id = node != nullptr ? node->id : NodeId();
   if (std::exchange(unsupported_, id) == id || node == nullptr) return;
   out.Add(
-      Warning("Node {} does not support synchronous replication. {} until that node is upgraded or removed, or "
+      Warning("Node {} does not support synchronous replication. {} until that node is replaced or removed, or "
               "target-sync-replicas is 0",
               NodeName(*node), IsPrimary(view_.me()) ? "Writes are refused" : "This shard cannot use it"));
 }
@@ -378,7 +378,7 @@ Decisions InSync::OnReport(const NodeView& sender, Epoch epoch, const InSyncRepo
     }
   }
   if (own_version > own_record_version()) {
-    // nodes.conf is older than what this node once published: it was restored, or written by an older version.
+    // nodes.conf is older than what this node once published: it was restored, or written by Redis or Valkey.
     InSyncRecord record = WantedRecord(candidacy, out);
     record.version = own_version;
     record.incarnation = own_version + 1;

@@ -35,12 +35,6 @@ std::vector<SlotTransfers::Foreign> SlotTransfers::ForeignTransfers(Step step) c
   return found;
 }
 
-bool SlotTransfers::AreUsed() const {
-  return state_.on && std::ranges::none_of(view_.nodes.all(), [](const NodeView* node) {
-           return (node->abilities & (kKeepsInSyncRecords | kReadsSlotTransfers)) == kKeepsInSyncRecords;
-         });
-}
-
 bool SlotTransfers::AreUsedWith(const NodeView& other) const {
   const InSyncRecord* record = records_.Find(other.id);
   return record != nullptr && record->on && AreUsed();

@@ -35,8 +35,8 @@ class SlotTransfers {
                 const SlotMigrations& migrations, std::mt19937_64& random)
       : view_(view), records_(records), state_(state), migrations_(migrations), random_(random) {}
 
-  // Whether this shard replicates synchronously, and all nodes that store records can read transfers.
-  bool AreUsed() const;
+  // Whether this shard replicates synchronously.
+  bool AreUsed() const { return state_.on; }
   // The same, and the other shard replicates synchronously too.
   bool AreUsedWith(const NodeView& other) const;
 

@@ -84,11 +84,10 @@ class Choice {
 
   // Another node might come to another list, and the two would change it back and forth.
   bool IsUncertain() const {
-    const auto may_differ = [](const NodeView* node) {
-      return !IsKnown(*node) || (node->placement && node->placement->rule != kSpreadRule);
-    };
-    return !view_.assigned.all() || std::ranges::any_of(present_, may_differ) ||
-           std::ranges::any_of(view_.voters().list, [this](const NodeId& id) { return MayBeNew(id); });
+    const bool has_unknown_node = std::ranges::any_of(present_, [](const NodeView* node) { return !IsKnown(*node); });
+    const bool may_list_new_node =
+        std::ranges::any_of(view_.voters().list, [this](const NodeId& id) { return MayBeNew(id); });
+    return !view_.assigned.all() || has_unknown_node || may_list_new_node;
   }
 
   std::optional<VoterList> SpreadMembers() const {

@@ -71,9 +71,7 @@ std::vector<PossibleVoter> WithoutMainZone(std::vector<PossibleVoter> nodes) {
 
 }  // namespace
 
-Placement PlacementOf(std::string_view zone, std::string_view host) {
-  return {DigestOfName(zone), DigestOfName(host), kSpreadRule};
-}
+Placement PlacementOf(std::string_view zone, std::string_view host) { return {DigestOfName(zone), DigestOfName(host)}; }
 
 VoterList SpreadVoters(std::vector<PossibleVoter> nodes, size_t shards, bool is_outage) {
   // In a large cluster the list does not follow the failovers, because most primaries have no place in it anyway.

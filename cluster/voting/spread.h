@@ -19,8 +19,6 @@ namespace tessera::cluster {
 inline constexpr size_t kClusterVotersMin = 3;
 // Every node renews its lease with half of the voters, and each change of the list sends it to all nodes.
 inline constexpr size_t kSpreadVotersMax = 31;
-// See Placement::rule.
-inline constexpr uint64_t kSpreadRule = 1;
 
 Placement PlacementOf(std::string_view zone, std::string_view host);
 

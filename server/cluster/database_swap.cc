@@ -32,10 +32,10 @@ Error Refusal(const CommandContext& ctx) {
 
 Error RefusalToPrepare(const Services& services) {
   const cluster::Core& core = services.cluster->core();
-  // The releases that report their databases are those that can swap them. Another node would keep its keys in place.
+  // Only Tessera reports its databases. Redis and Valkey would keep their keys in place.
   for (const auto& [id, node] : core.nodes()) {
     if (!node.is(cluster::kMyself | cluster::kHandshake) && (node.abilities & cluster::kHasDatabases) == 0)
-      return fmt::format("ERR The node at {}:{} is not known to support SWAPDB. Upgrade, start or forget that node",
+      return fmt::format("ERR The node at {}:{} is not known to support SWAPDB. Start, replace or forget that node",
                          node.endpoint.ip, node.endpoint.port);
   }
   for (cluster::Slot slot = 0; slot < cluster::kSlotCount; ++slot)

@@ -36,8 +36,8 @@ int ClusterDatabases::CountFor(const Session& session) const {
     const bool has_reported = node.data_received_ms != 0 && !node.is(cluster::kMyself | cluster::kHandshake);
     if (has_reported && (node.abilities & cluster::kHasDatabases) == 0)
       return fmt::format(
-          "ERR Only database 0 accepts writes, because the node at {}:{} has no other. Upgrade that node, or give it "
-          "the same databases as the others",
+          "ERR Only database 0 accepts writes, because the node at {}:{} has no other. Give it the same databases "
+          "as the others, or replace it",
           node.endpoint.ip, node.endpoint.port);
   }
   return {};

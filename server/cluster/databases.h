@@ -4,7 +4,7 @@
 // shows only the first until some node has a proxy-port. Programs on that port expect the others, and many ignore a
 // failed SELECT and go on in database 0.
 //
-// A node with one database, such as an older release, cannot replicate or import the others. So they stay read-only
+// A node with one database, such as one that runs Redis, cannot replicate or import the others. So they stay read-only
 // while the cluster has such a node. Owned by ClusterShell; loop thread.
 #pragma once
 

@@ -81,7 +81,7 @@ void ClusterShell::CarryOutReleased(cluster::Effects effects) {
 void ClusterShell::StartSave(const cluster::SaveState& save) {
   using Kind = NodesSaver::Kind;
   RefreshRouting();
-  // Votes and the like go straight to nodes.conf, where other servers and older versions find them too.
+  // Votes and the like go straight to nodes.conf, where other servers find them too.
   const Kind durable = save.slot_moved ? Kind::kDurableJournal : Kind::kDurable;
   files_->saver().Save(save.must_sync ? durable : Kind::kSoon);
 }

@@ -21,20 +21,12 @@ namespace tessera {
 namespace {
 
 // The connection whose confirmations count for a replica, or null. A broken connection may outlive the next one, so
-// the later one counts. But a clone that runs an older version confirms too, so the node's own address comes first.
+// the later one counts.
 const Session* ConnectionOf(std::string_view node_id, const Services& services) {
-  const auto is_at_own_address = [&](const Session& session) {
-    const cluster::NodeView* node = services.bus->core().Find(node_id);
-    const uint16_t port = session.replica->port;
-    return node != nullptr && (port == node->endpoint.port || port == node->endpoint.tls_port) &&
-           Replicas::AddressOf(session) == node->endpoint.ip;
-  };
-  const Session* chosen = nullptr;
+  const Session* latest = nullptr;
   for (const Session* session : services.replication.replicas().all())
-    if (session->replica->node_id == node_id &&
-        (chosen == nullptr || is_at_own_address(*session) || !is_at_own_address(*chosen)))
-      chosen = session;
-  return chosen;
+    if (session->replica->node_id == node_id) latest = session;
+  return latest;
 }
 
 }  // namespace

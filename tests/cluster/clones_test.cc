@@ -33,9 +33,9 @@ class CloneTest : public testing::Test, protected Net {
     CarryOut(i, core(i).Handle(now, SlotsWithKeys{}));
   }
 
-  size_t StartClone(size_t of, bool is_older = false) {
+  size_t StartClone(size_t of) {
     const size_t clone = hosts.size();
-    hosts.push_back({.core = nullptr, .ip = "", .options = hosts[of].options, .is_older = is_older});
+    hosts.push_back({.core = nullptr, .ip = "", .options = hosts[of].options});
     Boot(clone, DiskOf(of), fmt::format("10.55.5.{}", clone));
     return clone;
   }
@@ -92,12 +92,10 @@ TEST_F(CloneTest, ClonesOfAllNodesChangeNothingAndBothSidesLogWhy) {
 
 TEST_F(CloneTest, ATakeoverOfAClonedReplicaIsNotBelieved) {
   Form();
-  for (const bool is_older : {false, true}) {
-    const size_t clone = StartClone(3, is_older);
-    Effects effects;
-    ASSERT_EQ(core(clone).Failover(now, FailoverMode::kTakeover, effects), "");
-    CarryOut(clone, effects);
-  }
+  const size_t clone = StartClone(3);
+  Effects effects;
+  ASSERT_EQ(core(clone).Failover(now, FailoverMode::kTakeover, effects), "");
+  CarryOut(clone, effects);
   ExpectNoEffect(5000);
   EXPECT_EQ(core(1).OwnerOf(0)->id, core(0).self());
 }
@@ -136,7 +134,6 @@ TEST_F(CloneTest, AnOriginalBehindATranslationKeepsItsLinks) {
 TEST_F(CloneTest, ACloneDoesNotGetThePlaceWhileTheOriginalRestarts) {
   Form();
   StartClone(1);
-  StartClone(1, /*is_older=*/true);
   Run(1000);
   for (const size_t node : {1, 0}) {
     const Disk disk = DiskOf(node);
@@ -148,15 +145,6 @@ TEST_F(CloneTest, ACloneDoesNotGetThePlaceWhileTheOriginalRestarts) {
   }
   EXPECT_EQ(View(0, 1).endpoint.ip, "10.0.0.2");
   ExpectNoEffect(3000);
-}
-
-TEST_F(CloneTest, AnOlderOriginalKeepsItsPlaceWhileItAnswers) {
-  hosts[1].is_older = true;
-  Form();
-  StartClone(1);
-  StartClone(1, /*is_older=*/true);
-  ExpectNoEffect(5000);
-  EXPECT_TRUE(Logged(0, "the node answers at the address known here"));
 }
 
 TEST_F(CloneTest, OneMemberThatIsCutOffFromTheOriginalDoesNotExpelIt) {
@@ -186,7 +174,6 @@ TEST_F(CloneTest, AResetMakesACloneANewNode) {
 // ---- one process, which must not be taken for a clone ----
 
 TEST_F(CloneTest, ANodeMayConnectFromAnotherInterface) {
-  hosts[2].is_older = true;
   Form();
   for (const size_t node : {1, 2}) {
     const Disk disk = DiskOf(node);

@@ -16,7 +16,6 @@ struct Net {
     Options options;
     std::string also_at = {};     // another address that leads to it
     std::string calls_from = {};  // behind a translation: where its own calls seem to come from
-    bool is_older = false;        // it neither sends nor reads a process number, like Tessera 0.4.0
     std::string log = {};
   };
   struct Link {
@@ -30,11 +29,6 @@ struct Net {
       Options options = Bench::DefaultOptions();
       hosts.push_back({std::make_unique<Core>(options, i + 1, now), fmt::format("10.0.0.{}", i + 1), options});
     }
-  }
-  static std::string WithoutProcess(std::string_view bytes) {
-    Message message = std::get<Message>(Decode(bytes));
-    if (auto* body = std::get_if<GossipBody>(&message.body)) body->extensions.process.reset();
-    return Encode(message);
   }
   // What follows from an effect comes after everything that was under way before.
   void CarryOut(size_t at, Effects effects) {
@@ -61,8 +55,7 @@ struct Net {
           if (!forth && !back) continue;
           size_t to = forth ? link.to : link.from;
           if (link.is_dead || !hosts[to].core) continue;
-          const std::string bytes =
-              hosts[at].is_older || hosts[to].is_older ? WithoutProcess(*send->bytes) : *send->bytes;
+          const std::string& bytes = *send->bytes;
           const std::string& caller =
               hosts[link.from].calls_from.empty() ? hosts[link.from].ip : hosts[link.from].calls_from;
           const std::string& called = hosts[link.to].calls_from.empty() ? link.dialled : hosts[link.to].ip;

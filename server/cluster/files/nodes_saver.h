@@ -27,7 +27,7 @@ class NodesSaver {
     kSoon,            // nodes.conf is replaced within milliseconds
     kBeforeReply,     // the journal is written at once, without a sync; the change then survives kill -9
     kDurableJournal,  // the journal is synced, which takes one sync instead of two
-    kDurable,         // nodes.conf is replaced at once; other servers and older versions find the change too
+    kDurable,         // nodes.conf is replaced at once; other servers find the change too
   };
 
   // `state` returns the text as it is now. `on_durable` is called when a requested durable save has succeeded.

@@ -39,7 +39,7 @@ class SlotMarks {
   // ---- as a replica
   // `argv` is a CLUSTER SETSLOT command of the primary.
   void Apply(std::span<const std::string_view> argv);
-  // Primaries that send no marks (Redis, older Tessera) show an import only by the keys that arrive.
+  // Primaries that send no marks (Redis) show an import only by the keys that arrive.
   void KeyImported(cluster::Slot slot);
   // The primary has begun to import these slots atomically. Their keys are copies until it owns the slots.
   void CopiesArrive(const cluster::SlotSet& slots);

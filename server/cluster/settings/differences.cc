@@ -24,14 +24,14 @@ std::string UniformOptionsWithout(const config::Options& options, std::string_vi
   for (const config::Option& option : options.definitions()) {
     if ((option.flags & config::kUniform) == 0 || option.name == left_out) continue;
     std::string value = config::OptionText(options.config(), option);
-    // That is the default of older versions, from which a node must not differ during an upgrade.
+    // 0.5.0 computes the digest so, and a node must not differ from it during an upgrade.
     if (option.name == "cluster-voters" && value == "auto") value = "primaries";
     text += fmt::format("{}{}={}", text.empty() ? "" : ",", option.name, value);
   }
   return text;
 }
 
-// The digest of version 0.3 lacks `databases`. Nodes that do not use that option must not differ during an upgrade.
+// 0.5.0 leaves the usual `databases` out of the digest, and a node must not differ from it during an upgrade.
 bool HasUsualDatabases(const config::Config& config) {
   constexpr int64_t kDefault = 16;
   return config.databases ==
