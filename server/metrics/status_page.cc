@@ -47,10 +47,7 @@ std::string HostName() {
 std::optional<status::Plan> PlanOf(const cluster::shape::Status& shape) {
   if (shape.state == "off") return std::nullopt;
   status::Plan plan = {std::string(shape.state), shape.detail, shape.shape.shards, shape.shape.replicas};
-  for (const cluster::shape::NodeStatus& node : shape.nodes) {
-    plan.roles[node.id.str()] = node.role;
-    plan.hosts[node.id.str()] = node.host;
-  }
+  for (const cluster::shape::NodeStatus& node : shape.nodes) plan.roles[node.id.str()] = node.role;
   return plan;
 }
 

@@ -1,4 +1,4 @@
-// The events of the timeline that a rule of the status looks for. Older nodes report the same texts.
+// The events of the timeline that a rule of the status looks for. They travel between nodes, so a text must not change.
 #pragma once
 
 namespace tessera {

@@ -207,7 +207,7 @@ struct NodeActivity {
   int64_t disk_bytes = 0, free_disk_bytes = 0;
   std::vector<Quantity> certificates;  // each option, and the Unix time of its expiry
   std::vector<Repeated> repetitions;
-  int64_t proxy_port = -1;  // if an older node does not report it
+  int64_t proxy_port = 0;
   int64_t has_started_empty = 0;
   int64_t flushed_keys = 0, hits_since_flush = 0, misses_since_flush = 0;  // within 5 minutes
 };

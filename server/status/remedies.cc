@@ -101,18 +101,15 @@ std::vector<std::string> HelpfulFailovers(const Topology& topology, const Places
 // The plan chooses the primaries, and would undo a manual failover. Empty if no choice of voters helps.
 std::string RemedyWithShape(const Topology& topology, const Places& places) {
   if (!SpreadVotersWouldHelp(topology, places)) return {};
-  std::vector<std::string> older, set_explicitly;
+  std::vector<std::string> set_explicitly;
   for (const Member* member : topology.running) {
     const std::optional<VotingReport>& voting = member->report.voting;
-    if (!voting || voting->option != "auto") (voting ? set_explicitly : older).push_back(NameOf(*member));
+    if (voting && voting->option != "auto") set_explicitly.push_back(NameOf(*member));
   }
-  const auto nodes = [&topology](const std::vector<std::string>& names) {
-    return names.size() == topology.running.size() ? "every node" : ListText(names, "and");
-  };
-  if (!older.empty() && AllVotersWouldHelp(topology, places)) return "Set cluster-voters all on every node";
-  if (!older.empty()) return fmt::format("Upgrade {}, so that cluster-voters auto can spread the voters", nodes(older));
   if (!set_explicitly.empty())
-    return fmt::format("Set cluster-voters to its default, auto, on {}", nodes(set_explicitly));
+    return fmt::format(
+        "Set cluster-voters to its default, auto, on {}",
+        set_explicitly.size() == topology.running.size() ? "every node" : ListText(set_explicitly, "and"));
   return "The cluster spreads its voters by itself, once all nodes are up and have the shape";
 }
 

@@ -56,10 +56,7 @@ FailoverRules RulesIn(const Fields& info) {
   }
   // This field is present if min-replicas-to-write is in effect, whatever its value.
   const bool needs_replicas = info.Has("min_slaves_good_slaves");
-  const Fields options = Fields::OfValue(info.Text("uniform_options"));
-  const int64_t target = options.Text("target-sync-replicas") == "-1" ? -1 : options.Number("target-sync-replicas");
-  const int64_t in_sync = cluster::InSyncToWrite(target, options.Number("min-sync-replicas"));
-  return {.minimum = {needs_replicas ? 1 : 0, count(in_sync)}, .minimum_may_be_higher = needs_replicas};
+  return {.minimum = {.replicas = needs_replicas ? 1 : 0}, .minimum_may_be_higher = needs_replicas};
 }
 
 bool IsOutOfMemory(const Fields& info) {
@@ -141,7 +138,6 @@ NodeReport ReportIn(const Fields& info) {
     if (!info.Has(field)) report.unknown.emplace_back(field);
   report.voters = info.Number("failover_group_voters");
   report.reachable_voters = info.Number("failover_group_reachable_voters");
-  report.lists_voters = report.voters > 0;
   report.voting = VotingIn(info);
   report.rules = RulesIn(info);
   report.has_shape = info.Has("cluster_plan_state");
@@ -293,7 +289,6 @@ NodeReport ParseReport(std::span<const Reply> replies) {
   if (replies[1].IsError()) report.unknown.emplace_back("cluster_state");
   report.voters = cluster.Number("cluster_voters_count");
   report.reachable_voters = cluster.Number("cluster_voters_reachable");
-  report.lists_voters = report.voters > 0 && cluster.Text("cluster_voters") != "primaries";
   AddOpenSlots(replies[2].text, report);
   AddMigrations(replies[3], report);
   return report;
@@ -328,10 +323,8 @@ std::optional<Plan> ParsePlan(const Reply& reply) {
   Plan plan = {ValueIn(reply, "state").text, ValueIn(reply, "detail").text, ValueIn(reply, "shards").integer,
                ValueIn(reply, "replicas-per-shard").integer};
   if (plan.state.empty() || plan.state == "off") return std::nullopt;
-  for (const Reply& node : ValueIn(reply, "nodes").elements) {
+  for (const Reply& node : ValueIn(reply, "nodes").elements)
     plan.roles[ValueIn(node, "id").text] = ValueIn(node, "role").text;
-    plan.hosts[ValueIn(node, "id").text] = ValueIn(node, "host").text;
-  }
   return plan;
 }
 

@@ -51,7 +51,7 @@ struct VotingReport {
   std::vector<List> lists = {};  // one, or two during a change
 };
 
-// The rules by which a node acts when others fail. Other servers and older versions report only a part of them.
+// The rules by which a node acts when others fail. Other servers report only a part of them.
 struct FailoverRules {
   std::optional<bool> would_stand = {};  // for election, by the verdict of the replica's core
   bool sync_eligible = true;
@@ -79,8 +79,8 @@ struct NodeReport {
   bool lists_replicas = true;
   std::vector<std::string> unknown = {};     // what the node does not report, although its health depends on it
   int64_t voters = 0, reachable_voters = 0;  // 0 if the voters are the primaries with slots
-  bool lists_voters = false, has_shape = false;
-  std::optional<VotingReport> voting = {};  // nothing for other servers and older versions
+  bool has_shape = false;
+  std::optional<VotingReport> voting = {};  // nothing for other servers
   FailoverRules rules = {};
   std::vector<std::string> config_warnings = {};
   // How many nodes differ from this one.
@@ -98,7 +98,7 @@ struct NodeReport {
   std::map<int, std::string> migrating = {}, importing = {};
   std::vector<ReportedMigration> migrations = {};
   std::string slots_used_together = {};               // the INFO field; colocation.cc reads it
-  std::shared_ptr<const NodeActivity> activity = {};  // null for other servers and older versions
+  std::shared_ptr<const NodeActivity> activity = {};  // null for other servers
   std::optional<int64_t> clock_lead_s = {};           // over the clock that has taken the survey
 };
 
@@ -125,7 +125,7 @@ struct Member {
 struct Plan {
   std::string state, detail;
   int64_t shards = 0, replicas_per_shard = 0;
-  std::map<std::string, std::string> roles = {}, hosts = {};  // by node ID
+  std::map<std::string, std::string> roles = {};  // by node ID
 };
 
 struct Survey {

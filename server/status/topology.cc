@@ -32,19 +32,12 @@ void AddToPlace(const Member& member, const std::string& place, Places& places) 
   places.first_member.emplace(place, &member);
 }
 
-// Older versions report their hosts only in CLUSTER PLAN.
-std::string ReportedHostOf(const Survey& survey, const Member& member) {
-  if (!member.report.host.empty() || !survey.plan) return member.report.host;
-  const auto planned = survey.plan->hosts.find(member.id);
-  return planned == survey.plan->hosts.end() ? "" : planned->second;
-}
-
 // A node that reports no host is on that of the other nodes with its address.
 void FindHosts(Topology& topology) {
   std::map<std::string, std::set<std::string>> hosts_at;
   MemberList without_host;
   for (const Member* member : topology.running) {
-    if (const std::string host = ReportedHostOf(topology.survey, *member); host.empty()) {
+    if (const std::string& host = member->report.host; host.empty()) {
       without_host.push_back(member);
     } else {
       AddToPlace(*member, host, topology.hosts);
@@ -60,16 +53,14 @@ void FindHosts(Topology& topology) {
   }
 }
 
-// Older versions report only how many nodes vote.
+// If no node reports its voting, all run Redis or Valkey, whose primaries vote.
 VotingReport NewestVoting(const MemberList& members) {
   const VotingReport* newest = nullptr;
-  VotingReport of_older_version = {.lists = {{}}};
   for (const Member* member : members) {
     const NodeReport& report = member->report;
     if (report.voting && (newest == nullptr || report.voting->version > newest->version)) newest = &*report.voting;
-    if (report.lists_voters) of_older_version.lists[0].size = report.voters;
   }
-  return newest != nullptr ? *newest : of_older_version;
+  return newest != nullptr ? *newest : VotingReport{.lists = {{}}};
 }
 
 void FindVoters(Topology& topology) {
@@ -155,7 +146,7 @@ bool IsWorkingReplica(const Member& replica) {
 bool CanTakeOver(const Member& replica) {
   const NodeReport& report = replica.report;
   if (report.rules.would_stand) return *report.rules.would_stand && !IsDown(replica);
-  return IsWorkingReplica(replica) && !report.is_outside_in_sync_set;
+  return IsWorkingReplica(replica);
 }
 
 }  // namespace tessera::status

@@ -1,4 +1,4 @@
-// Where the running nodes are, and which of them vote. Other servers and older versions report only a part of that, so
+// Where the running nodes are, and which of them vote. Other servers report only a part of that, so
 // each result also counts what is unknown. All of it points into the survey.
 #pragma once
 
@@ -59,7 +59,7 @@ struct Topology {
 
 // Whether the replica has its primary's data, and stands for election.
 bool IsWorkingReplica(const Member& replica);
-// A current version reports that itself. An older one must be working, and not outside the in-sync set.
+// Tessera reports that itself. Another server must be working.
 bool CanTakeOver(const Member& replica);
 
 }  // namespace tessera::status

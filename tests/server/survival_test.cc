@@ -147,8 +147,6 @@ TEST_F(SurvivalTest, AShapeNeedsTheDefaultVoters) {
   Expect("1 warning", {"spreads its voters by itself"});
   Node(2).report.voting->option = "primaries";
   Expect("1 warning", {"Remedy: Set cluster-voters to its default, auto, on n2:1\n"});
-  MakeValkey(Node(3));
-  Expect("1 warning", {"Remedy: Upgrade n3:1"});
 }
 
 TEST_F(SurvivalTest, BothListsCountDuringAChange) {
@@ -175,6 +173,7 @@ TEST_F(SurvivalTest, AReplicaThatCannotTakeOverIsNoCopy) {
   Build("aab bc ca");
   Expect("Healthy", {"any one of 3 zones"});
   Node(2).report.is_outside_in_sync_set = true;
+  Node(2).report.rules.would_stand = false;
   Expect("1 warning", {"The loss of zone a would leave shard 1 without a node that can take over", "Get n2:1 into"});
   Node(2).report.link_is_up = false;
   Expect("2 warnings", {"zone a (shard 1)", "Wait until n2:1 is in sync"});
@@ -224,22 +223,6 @@ TEST_F(SurvivalTest, NothingIsClaimedWithoutEvidence) {
   ListVoters({"11101010"});
   Node(1).report.voting->version = 1;
   Expect("Healthy", {"Zones   Unknown: the voting state of 1 node is missing"});
-}
-
-TEST_F(SurvivalTest, OlderVersionsReportOnlyTheNumberOfVoters) {
-  Build(kFourShards);
-  for (Member& member : survey_.members) member.report.voting.reset();
-  const auto report_voters = [this](const char* cluster_info) {
-    protocol::Reply replies[4];
-    replies[1].text = cluster_info;
-    const NodeReport report = ParseReport(replies);
-    Node(0).report.lists_voters = report.lists_voters;
-    Node(0).report.voters = Node(0).report.reachable_voters = report.voters;
-  };
-  report_voters("cluster_voters:primaries\r\ncluster_voters_count:4\r\n");
-  Expect("1 warning", {"2 of 4 voters"});
-  report_voters("cluster_voters:all\r\ncluster_voters_count:8\r\n");
-  Expect("Healthy", {"any one of 3 zones"});
 }
 
 TEST_F(SurvivalTest, AWitnessVotesButHasNoData) {
@@ -382,9 +365,7 @@ TEST_F(SurvivalTest, AReplicasOwnVerdictDecidesWhetherItTakesOver) {
   Expect("1 warning", {"zone a (shard 1)", "Wait until n1:1 is in sync, or see its log"});
 }
 
-TEST_F(SurvivalTest, OtherServersAndOlderVersionsReportAPartOfTheirMinimum) {
-  EXPECT_EQ(RulesIn("uniform_options:target-sync-replicas=0,min-sync-replicas=1\r\n").minimum.in_sync, 0);
-  EXPECT_EQ(RulesIn("uniform_options:target-sync-replicas=-1,min-sync-replicas=2\r\n").minimum.in_sync, 2);
+TEST_F(SurvivalTest, OtherServersReportAPartOfTheirMinimum) {
   Build("abc bca cab");
   Node(0).report.rules = RulesIn("min_slaves_good_slaves:2\r\n");
   Expect("Healthy", {"Zones   Unknown: the min-replicas-to-write of 1 node is missing"});
