@@ -167,7 +167,7 @@ OptionList NodeOptions(Arguments& arguments) {
 }
 
 OptionList WithCommonOptions(OptionList options, Arguments& arguments) {
-  for (OptionDefinition& option : Unlisted(LocalOptions(arguments.local)))
+  for (OptionDefinition& option : Unlisted({DataOption(arguments.local), ServerOption(arguments.local)}))
     if (FindOption(options, option.names) == nullptr) options.push_back(std::move(option));
   return options;
 }
@@ -196,9 +196,6 @@ int SupervisedPort(const LocalArguments& local) {
 }
 
 Exit PrepareNode(Arguments& arguments, Connector& connector) {
-  // A restore would go to the local cluster although the user means another.
-  if (arguments.local.port >= 0)
-    return UsageError("name the node with --address HOST:PORT or with -p, not with --port");
   if (arguments.name.empty()) arguments.name.port = SupervisedPort(arguments.local);
   if (arguments.name.empty()) {
     const std::string directory = DataDirectoryOf(arguments.local);

@@ -20,7 +20,7 @@ OptionList LoginOptions(ConnectionOptions& connection);
 // All options of a command that works with one deployment.
 OptionList NodeOptions(Arguments& arguments);
 
-// Adds the options of `up`, unlisted, because scripts pass the same ones to every command.
+// Adds --data and --server, unlisted. They select the nodes of `up`, and the program that conf/cluster runs.
 OptionList WithCommonOptions(OptionList options, Arguments& arguments);
 
 // Completes `side` from the name and the environment, and reads the certificates.

@@ -84,7 +84,7 @@ Error TakeSideOperands(Arguments& arguments) {
     return "there are too many operands. To merge several sources, repeat --from";
   if (!operands.empty()) sources = operands;
   const bool lacks_source = sources.empty() || std::ranges::count(sources, "") > 0;
-  if (arguments.name.empty() || (lacks_source && !arguments.abandon) || arguments.local.port >= 0)
+  if (arguments.name.empty() || (lacks_source && !arguments.abandon))
     return "name the source with --from URL, and the target with --to URL";
   return {};
 }

@@ -266,7 +266,7 @@ int64_t CopyTarget::FreeBytes() {
         can_spill ? info.Number("tiering_capacity_bytes") - info.Number("tiering_value_bytes") : 0;
     for (const char* field : {"maxmemory", "container_memory_limit"})
       if (const int64_t limit = info.Number(field); limit > 0) least = std::min(least, limit - used + free_on_disk);
-    // The keys may fill the memory before the values fill the disk. Older servers do not report this.
+    // The keys may fill the memory before the values fill the disk. Only Tessera reports this.
     if (const int64_t capacity = info.Number("data_capacity_bytes"); capacity > 0)
       least = std::min(least, capacity - info.Number("data_bytes"));
   }

@@ -69,17 +69,6 @@ Exit RunWipe(Arguments& arguments, Report& report) {
   return {};
 }
 
-}  // namespace
-
-OptionDefinition DataOption(LocalArguments& local) {
-  // An unset variable must not make `wipe` delete the default directory.
-  const auto set = [&local](const std::string& value) -> Error {
-    local.directory = value;
-    return value.empty() ? "it needs a directory" : "";
-  };
-  return {"--data", "DIR", fmt::format("The nodes' data (default {})", DataDirectoryOf({})), set};
-}
-
 OptionList LocalOptions(LocalArguments& local) {
   return {FlagOption("--group", local.is_group, "Start a failover group named mymaster instead of a cluster"),
           NumberOption("--port", local.port, 1, UINT16_MAX,
@@ -94,7 +83,22 @@ OptionList LocalOptions(LocalArguments& local) {
           NumberOption("--primary-port", local.primary_port, 1, UINT16_MAX,
                        "The first primary-port of a group (default 7381)"),
           DataOption(local),
-          TextOption("--server", "FILE", local.server, "Run this server instead of the one beside this program")};
+          ServerOption(local)};
+}
+
+}  // namespace
+
+OptionDefinition DataOption(LocalArguments& local) {
+  // An unset variable must not make `wipe` delete the default directory.
+  const auto set = [&local](const std::string& value) -> Error {
+    local.directory = value;
+    return value.empty() ? "it needs a directory" : "";
+  };
+  return {"--data", "DIR", fmt::format("The nodes' data (default {})", DataDirectoryOf({})), set};
+}
+
+OptionDefinition ServerOption(LocalArguments& local) {
+  return TextOption("--server", "FILE", local.server, "Run this server instead of the one beside this program");
 }
 
 const CommandDefinition kUpCommand = {

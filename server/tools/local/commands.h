@@ -9,6 +9,6 @@ extern const CommandDefinition kUpCommand, kDownCommand, kWipeCommand;
 
 OptionDefinition DataOption(LocalArguments& local);
 // All that describe the nodes on this machine.
-OptionList LocalOptions(LocalArguments& local);
+OptionDefinition ServerOption(LocalArguments& local);
 
 }  // namespace tessera::tools

@@ -46,10 +46,6 @@ Error ReadSupervisorVariables(Arguments& arguments) {
 }
 
 Exit RunSupervisor(Arguments& arguments, Report& /*report*/) {
-  const LocalArguments& local = arguments.local;
-  if (local.is_group || local.nodes >= 0 || local.proxy_port >= 0 || local.sentinel_port >= 0 ||
-      local.primary_port >= 0)
-    return UsageError("--group, --nodes, --proxy-port, --sentinel-port and --primary-port are options of 'up'");
   if (Error error = ReadSupervisorVariables(arguments)) return UsageError(error);
   supervisor::Setup setup;
   if (Error error = setup.Read(arguments)) return UsageError(error);

@@ -45,7 +45,7 @@ def test_mistakes_get_advice(options):
         ("bakcup", "Did you mean 'backup'?"), ("cutover", "Did you mean 'cut-over'?"), ("restore x --overwirte", "Did you mean '--overwrite'?"),
         ("restore x --keep 1", "an option of backup"), ("backup x --retention 1w", "requires --follow"), ("backup x --keep 0", "positive number"),
         ("backup x --follow --retention 1x", "not a duration"), ("restore x --address= --overwrite", "needs a host"), ("wipe now", "unknown argument"),
-        ("backup x -h -p 1", "needs a host"), ("restore x --port 1", "not with --port"), ("status a:1 -p 2", "either"),
+        ("backup x -h -p 1", "needs a host"), ("restore x --port 1", "--port is an option of"), ("status a:1 -p 2", "either"),
         ("backup ftp://x -p 1", "s3://BUCKET/PATH"), ("restore x redis://a/3", "Remove the database"), ("up --nodes 4", "three primaries"),
     ):  # fmt: skip
         tool(options.server, *arguments.split(), exit_code=2, says=advice)
@@ -215,12 +215,12 @@ def test_a_local_cluster(options):
         equal(report(options.server, *layout, "up")["ports"], [port, port + 1, port + 2])
         tool(options.server, "up", *layout, says="already joined")
         tool(options.server, "up", *layout, "--nodes=4", "--port", port + 1, exit_code=1, says="holds another cluster")
-        tool(options.server, "wipe", *layout, "--dry-run", says=f"Would delete {data}/node-{port}")
+        tool(options.server, "wipe", "--data", data, "--dry-run", says=f"Would delete {data}/node-{port}")
         status = report(options.server, "status", "--data", data, "--timeout=60")
         equal((status["ok"], sorted(node["slots"][0]["last"] for node in status["nodes"])), (True, [5460, 10922, 16383]))
         tool(options.server, "backup", new_path(), "--data", data, says="a cluster of 3 shards")
     finally:
-        tool(options.server, "wipe", *layout)
+        tool(options.server, "wipe", "--data", data)
     assert not os.path.exists(data)
     tool(options.server, "status", "--data", data, exit_code=3, says="no cluster is running")
 
