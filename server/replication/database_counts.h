@@ -3,7 +3,7 @@
 //   REPLCONF capa databases=16
 //   +OK databases=32
 //
-// Other servers and older versions ignore the capability.
+// Other servers ignore the capability.
 #pragma once
 
 #include <cstdint>

@@ -276,7 +276,7 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
         AddressOf(session), side.port, replication.offset() - side.fed, offset);
     BecomeOnline(session);
     NoteReturn(session, offset - 1);
-    if (side.knows_slot_marks) stream_.BeginAnew();  // before an upgrade it has not been sent the marks
+    if (side.knows_slot_marks) stream_.BeginAnew();  // it may have run Redis before, and so lack the marks
     ++services_.stats.sync_partial_ok;
     if (!side.is_follower)
       services_.activity.AddRepetition(RepeatedEvent::kPartialSync, fmt::format("{}:{}", AddressOf(session), side.port));

@@ -23,11 +23,11 @@ inline constexpr Feature kStreamProducers = {
     .capability = kArrays.capability, .name = "stream producers", .servers = "Redis 8.6 or Tessera", .optional = true};
 inline constexpr Feature kMemberExpiry = {.capability = "tessera-member-expiry",
                                           .name = "expiring set members",
-                                          .servers = "Redis 8.12 or a newer Tessera",
+                                          .servers = "Redis 8.12 or Tessera",
                                           .needs_redis_module = true};
 inline constexpr Feature kTransactionRecords = {.capability = "tessera-transactions",
                                                 .name = "transactions across slots",
-                                                .servers = "a newer Tessera",
+                                                .servers = "Tessera",
                                                 .needs_redis_module = true};
 
 }  // namespace tessera::store

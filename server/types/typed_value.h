@@ -13,7 +13,7 @@ inline constexpr uint64_t kItemBytesMax = uint64_t{4} << 30;
 
 // For a type that a given Redis 8 may lack.
 constexpr store::Feature ModuleFeature(std::string_view capability, std::string_view name) {
-  return {.capability = capability, .name = name, .servers = "Redis 8 or a newer Tessera", .needs_redis_module = true};
+  return {.capability = capability, .name = name, .servers = "Redis 8 or Tessera", .needs_redis_module = true};
 }
 
 template <typename Self, const TypeDescriptor& kDescriptor>

@@ -336,7 +336,7 @@ void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::
     return ctx.reply.Error("NOMASTERLINK this node has restarted, and a replica may have more data");
   if (ctx.services.group != nullptr && !ctx.services.group->accepts_replicas())
     return ctx.reply.Error("NOMASTERLINK this node does not hold the data of its failover group");
-  // An older backup or copy would leave out the keys that it takes for another shard's. `redis-cli --rdb` uses SYNC.
+  // A tool that does not know the prefixes would leave out keys as another shard's. `redis-cli --rdb` uses SYNC.
   const Session::ReplicaSide* side = ctx.session.replica.get();
   const bool is_tool = side != nullptr && !id.empty() && (side->only_image || side->is_follower);
   if (is_tool && !side->knows_hash_prefixes && !ctx.services.keyspace.hash_prefixes().empty())

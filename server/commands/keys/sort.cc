@@ -410,7 +410,7 @@ void SortInto(CommandContext& ctx, MayStore may_store) {
   }
   entry = DeleteDueMembers(ctx, ctx.argv[1], entry);
   request.is_in_script = ctx.services.scripts.running().active();
-  // In a cluster, Redis 7 and Tessera 0.3 refuse patterns even from their primary, so the result is propagated.
+  // In a cluster, Redis 7 refuses patterns even from its primary, so the result is propagated.
   request.propagates_result = request.has_patterns && !HasEveryKey(ctx);
   const uint64_t work = entry ? WorkOfSort(request, *entry.object()) : 0;
   if (!entry || !IsLong(ctx, work) || !OffloadSort(ctx, request, work)) SortEntry(ctx, request, entry);

@@ -85,8 +85,8 @@ struct Query {
   Scores with_scores = Scores::kNo;
   int64_t limit = 0;       // ZINTERCARD
   uint64_t hash_seed = 0;  // members come from users
-  // Zero times infinity counts as 0. Redis and older versions apply this only to the first input of an intersection.
-  // Their logged commands must keep that result, and they cannot compute ours.
+  // Zero times infinity counts as 0. Redis applies this only to the first input of an intersection, and so did the
+  // writers of some stored AOFs. Their commands must keep that result, and Redis cannot compute ours.
   bool keeps_nan_products = false;
   bool had_nan_product = false;
 };

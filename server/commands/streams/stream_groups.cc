@@ -81,7 +81,7 @@ void XGroupCreate(CommandContext& ctx) {
   const bool added = stream->AddGroup(name, id, limited) != nullptr;
   if (!stream.CommitInternal(added)) return;
   if (!added) return ctx.reply.Error("BUSYGROUP Consumer Group name already exists");
-  if (limited != entries_read)  // older replicas would keep the higher number
+  if (limited != entries_read)  // a Redis replica may keep the higher number
     ctx.Propagate({"XGROUP", "CREATE", key, name, StreamIdText(id), "MKSTREAM", "ENTRIESREAD", NumberText(limited)});
   ctx.Notify('t', "xgroup-create", key);
   ctx.reply.Ok();

@@ -9,10 +9,8 @@
 
 namespace tessera::copy {
 
-inline constexpr store::Feature kRecords = {.capability = "tessera-copy",
-                                            .name = "the positions of a copy",
-                                            .servers = "a newer Tessera",
-                                            .needs_redis_module = true};
+inline constexpr store::Feature kRecords = {
+    .capability = "tessera-copy", .name = "the positions of a copy", .servers = "Tessera", .needs_redis_module = true};
 // A reader of the replication stream announces with it that it is not a replica.
 inline constexpr std::string_view kFollowerCapability = "tessera-follower";
 // A tool announces with it that it computes slots by the hash prefixes of the cluster.

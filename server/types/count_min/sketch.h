@@ -21,7 +21,7 @@ constexpr bool IsCellSize(uint64_t bytes) { return bytes == 1 || bytes == 2 || b
 
 inline constexpr store::Feature kCellSizesAndDecrements = {.capability = "tessera-count-min-2",
                                                            .name = "count-min sketches with CELL_SIZE or decrements",
-                                                           .servers = "Redis 8.12 or a newer Tessera",
+                                                           .servers = "Redis 8.12 or Tessera",
                                                            .needs_redis_module = true};
 
 class Sketch final : public TypedValue<Sketch, kType> {
@@ -69,7 +69,7 @@ class Sketch final : public TypedValue<Sketch, kType> {
 
   uint64_t width_ = 0, depth_ = 0, total_ = 0;
   uint8_t cell_size_ = kDefaultCellSize;
-  bool decremented_ = false;  // an older replica would refuse that command
+  bool decremented_ = false;  // a Redis before 8.12 would refuse that command
   store::PagedBytes counters_;
 };
 

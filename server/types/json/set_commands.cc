@@ -90,9 +90,6 @@ std::optional<Assignment> PlanAssignment(CommandContext& ctx, const Document& do
   plan.work = matches.work;
   if (!matches.values.empty() && condition != Condition::kIfMissing) {
     plan.locations = std::move(matches.locations);
-    // Older nodes do not merge into a match that lies within another.
-    for (size_t i = 1; existing == Existing::kMerge && i < plan.locations.size(); ++i)
-      plan.depends_on_node |= plan.locations[i].size() != plan.locations[0].size();
     if (matches.values.size() == 1 && existing == Existing::kReplace)
       growth.text_bytes -= std::min<uint64_t>(growth.text_bytes, matches.values[0].text_bytes());
   } else if (condition != Condition::kIfPresent && plan.missing.empty()) {

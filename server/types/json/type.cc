@@ -21,7 +21,7 @@ const TypeDescriptor kType = {
     .load = Load,
     .feature = {.capability = "tessera-json",
                 .name = "JSON documents",
-                .servers = "Redis 8 or a newer Tessera",
+                .servers = "Redis 8 or Tessera",
                 .needs_redis_module = true},
     .acl_category = "json",
     .commands = Commands(),

@@ -10,7 +10,7 @@ const TypeDescriptor kType = {
     .module = {.name = "vectorset", .version = 1},
     .load = Load,
     .stays_when_empty = false,
-    .feature = {.capability = "tessera-vector-sets", .name = "vector sets", .servers = "Redis 8 or a newer Tessera"},
+    .feature = {.capability = "tessera-vector-sets", .name = "vector sets", .servers = "Redis 8 or Tessera"},
     .commands = Commands(),
 };
 

@@ -1,4 +1,4 @@
-{{- /* `helm upgrade --reuse-values` does not add the values that an older chart lacked. */}}
+{{- /* `helm upgrade --reuse-values` keeps the stored values of a release, which may lack these keys. */}}
 {{- $follow := .Values.backup.follow | default dict }}
 {{- $copy := .Values.copy | default dict }}
 {{- if $follow.enabled }}
