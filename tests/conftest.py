@@ -21,6 +21,7 @@ from support.scenario import DEFAULT_SERVER, program_from, resolve
 _PEER_VARIABLES = {
     "redis-6.2": "TESSERA_REDIS_6_2",
     "redis-7.2": "TESSERA_REDIS_7_2",
+    "redis-7.4": "TESSERA_REDIS_7_4",
     "redis-8": "TESSERA_REDIS_8",
     "valkey": "TESSERA_VALKEY",
 }

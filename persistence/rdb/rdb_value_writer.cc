@@ -166,7 +166,6 @@ void RdbValueWriter::ExpiringItem(std::string_view member, int64_t expiry_ms) {
 void RdbValueWriter::BeginHash(const EntryHeader& header, uint64_t count, bool some_expire) {
   Record record(this);
   some_expire_ = some_expire && field_expiry_ != FieldExpiryWords::kNone;
-  left_out_ += some_expire && !some_expire_;
   const bool valkey = field_expiry_ == FieldExpiryWords::kValkey;
   uint8_t type = kRdbTypeHash;
   if (some_expire_) type = valkey ? RdbTypeNumber(kRdbTypeHashExpiryValkey) : uint8_t{kRdbTypeHashExpiry};

@@ -55,8 +55,6 @@ class RdbValueWriter : public SnapshotVisitor {
   // The format cannot hold a value: 100 consecutive entries of a stream had more than 4 GiB. What was written since is
   // useless. Nothing else can fail.
   bool failed() const { return failed_; }
-  // Hashes whose field expiries were left out, because the reader does not know such a thing.
-  uint64_t field_expiries_left_out() const { return left_out_; }
 
  protected:
   // `out` must outlive the writer. Without `producers` streams seem to remember none, for readers that know no such
@@ -103,7 +101,6 @@ class RdbValueWriter : public SnapshotVisitor {
   FieldExpiryWords field_expiry_;
   bool producers_;
   int version_ = 0;
-  uint64_t left_out_ = 0;
   bool failed_ = false;
   // Of a string that is told in steps.
   struct LongString {

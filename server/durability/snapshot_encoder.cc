@@ -61,7 +61,6 @@ void SnapshotEncoder::TakeOutput(Output& output) {
   output.is_last = has_ended_;
   output.ends_between_commands = commands_.at_boundary();
   output.has_failed = rdb_.failed();
-  output.field_expiries_left_out = rdb_.field_expiries_left_out();
   output.memory_bytes = output.bytes.capacity() + buffer_.capacity() + piece_.capacity();
   for (const auto& [original, own] : dictionaries_) output.memory_bytes += own.MemoryBytes();
 }

@@ -27,7 +27,6 @@ class SnapshotEncoder {
     bool is_last = false, ends_between_commands = true;
     // These are about the whole snapshot so far.
     bool has_failed = false;
-    uint64_t field_expiries_left_out = 0;
     size_t memory_bytes = 0;  // of the encoder and of `bytes`
   };
 

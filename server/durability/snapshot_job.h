@@ -57,7 +57,6 @@ class SnapshotJob {
   // Its cost beyond what every snapshot needs. `unsent_bytes` are consumed, but still in the buffer of a socket.
   BufferHolder AsBufferHolder(std::string name, std::function<void()> drop, size_t unsent_bytes = 0) const;
 
-  uint64_t field_expiries_left_out() const { return output_.field_expiries_left_out; }
   // The memory of queued entries and of output that is not consumed. Large values are not counted.
   size_t held_bytes() const { return capture_.held_bytes(); }
   size_t held_bytes_max() const { return held_bytes_max_; }

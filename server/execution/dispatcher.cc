@@ -314,7 +314,7 @@ Error Dispatcher::Replay(Session& session, std::span<const std::string_view> com
   if (found != CommandTable::Found::kYes || row->handler == nullptr)
     return refused(UnknownCommandText(hide ? argv.first(1) : argv));
   if (ExecutableRow({found, row, parent}, argv.size()) == nullptr) return refused(services_.commands.ArityError(*row));
-  if (row->name == "ping") return {};  // in place of what some replica would not know (replication/field_expiry.h)
+  if (row->name == "ping") return {};  // in place of what some replica would not know (replication/stream_filter.h)
   if (session.kind == SessionKind::kLoader && row->has(kPubsub)) return {};  // it was delivered when it was published
   if (!IsReplayable(*row))
     return refused(fmt::format("ERR '{}' is not a command that changes data", services_.commands.FullName(*row)));

@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "server/replication/copy/target_state.h"
-#include "server/replication/field_expiry.h"
 #include "server/values/type_descriptor.h"
 
 namespace tessera {
@@ -20,9 +19,9 @@ inline constexpr std::string_view kPromptAcksCapability = "tessera-prompt-acks";
 inline constexpr int64_t kPromptAckBytes = 1 << 20;
 
 inline std::vector<std::string_view> OwnCapabilities(TypeList types) {
-  std::vector<std::string_view> all = {"eof", "psync2", kFieldExpiryCapability};
+  std::vector<std::string_view> all = {"eof", "psync2"};
   for (const store::Feature* feature :
-       {&store::kArrays, &store::kMemberExpiry, &store::kTransactionRecords, &copy::kRecords})
+       {&store::kFieldExpiry, &store::kArrays, &store::kMemberExpiry, &store::kTransactionRecords, &copy::kRecords})
     all.push_back(feature->capability);
   for (const TypeDescriptor* type : types) {
     all.push_back(type->feature.capability);

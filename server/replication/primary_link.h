@@ -1,7 +1,7 @@
 // The link to the primary we follow: handshake, synchronisation, the stream; and over again whenever it breaks.
 //
 //   connect -> PING -> [AUTH] -> [CLUSTER MYID] -> REPLCONF listening-port -> [REPLCONF ip-address] -> REPLCONF capa ->
-//   REPLCONF version -> [HTTL] -> PSYNC
+//   REPLCONF version -> PSYNC
 //     +CONTINUE   -> stream
 //     +FULLRESYNC -> "$<length>" or "$EOF:<mark>" image -> file -> replace the dataset -> stream
 //
@@ -170,16 +170,13 @@ class PrimaryLink {
   bool replaces_dataset_ = false;  // the next PSYNC requests a full synchronisation
 
   // Handshake: what the next line answers.
-  enum class Step : uint8_t {
-    kPing, kAuth, kIdentity, kPort, kAddress, kCapabilities, kVersion, kDeployment, kFieldExpiry, kPsync
-  };
+  enum class Step : uint8_t { kPing, kAuth, kIdentity, kPort, kAddress, kCapabilities, kVersion, kDeployment, kPsync };
   Step step_ = Step::kPing;
   void NextStep(Step step);
   // The offset must stay as PSYNC has named it.
   bool awaits_psync_reply() const { return state_ == State::kHandshake && step_ == Step::kPsync; }
   std::string primary_databases_;      // its last reply to the capabilities
   bool asked_to_continue_ = false;     // PSYNC named a past
-  bool fields_live_for_ever_ = false;  // at a primary that knows no field expiry, see field_expiry.h
 
   // Full synchronisation.
   std::string new_id_;

@@ -13,6 +13,7 @@
 #include "server/replication/database_counts.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replication.h"
+#include "server/replication/stream_filter.h"
 #include "server/store/keyspace.h"
 #include "server/values/types.h"
 
@@ -64,12 +65,8 @@ void PrimaryLink::NextStep(Step step) {
     case Step::kVersion:
       return SendCommand({"REPLCONF", "version", kValkeyUnderstood});
     case Step::kDeployment:
-      if (config.cluster_enabled) return NextStep(Step::kFieldExpiry);
+      if (config.cluster_enabled) return NextStep(Step::kPsync);
       return SendCommand({"REPLCONF", "capa", kDeploymentIdCapability});
-    case Step::kFieldExpiry:
-      fields_live_for_ever_ = false;
-      if (!replication_.has_past() || !services_.keyspace.HasElementExpiries()) return NextStep(Step::kPsync);
-      return SendCommand({"HTTL"});  // the kind of error tells whether the command is known
     case Step::kPsync: {
       asked_to_continue_ = replication_.has_past() && !std::exchange(replaces_dataset_, false);
       if (!asked_to_continue_) {
@@ -123,9 +120,6 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     case Step::kDeployment:
       deployment_id_ = line.starts_with("+OK ") ? line.substr(4) : "";
       break;
-    case Step::kFieldExpiry:
-      fields_live_for_ever_ = IsErrorOf(line, ErrorKind::kUnknownCommand);
-      break;
     default:
       break;
   }
@@ -155,7 +149,6 @@ bool PrimaryLink::OnHandshakeLine(std::string_view line) {
     if (!id.empty() && !IsReplicationId(id)) return Drop(fmt::format("unintelligible answer '{}'", line)), false;
     log::Notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization from offset {}.", next);
     replication_.ContinueHistory(id, next - 1);
-    if (fields_live_for_ever_) services_.keyspace.ForgetElementExpiries();
     GoOnline();
     return true;
   }

@@ -22,12 +22,12 @@
 #include "server/records/log.h"
 #include "server/records/stats.h"
 #include "server/replication/absent_replicas.h"
-#include "server/replication/back_length_probe.h"
 #include "server/replication/backlog_file.h"
 #include "server/replication/capabilities.h"
 #include "server/replication/database_counts.h"
-#include "server/replication/field_expiry.h"
+#include "server/replication/replica_probe.h"
 #include "server/replication/replication.h"
+#include "server/replication/stream_filter.h"
 #include "server/values/back_lengths.h"
 
 namespace tessera {
@@ -39,10 +39,9 @@ using State = Session::ReplicaSide::State;
 
 UnknownWords WordsUnknownTo(const Session::ReplicaSide& side) {
   const bool knows_producers = side.features.Knows(store::kStreamProducers);
-  return {.field_expiry = side.field_expiry == FieldExpiryWords::kNone,
-          .producers = !knows_producers,
-          .slot_migrations = !knows_producers && side.field_expiry != FieldExpiryWords::kValkey,
-          .slot_marks = !side.knows_slot_marks && side.field_expiry != FieldExpiryWords::kValkey,
+  return {.producers = !knows_producers,
+          .slot_migrations = !knows_producers && !side.is_valkey_9,
+          .slot_marks = !side.knows_slot_marks && !side.is_valkey_9,
           .imports_with_keys = !knows_producers,
           .search = !side.features.Knows({.capability = kSearchCapability, .optional = true})};
 }
@@ -50,19 +49,24 @@ UnknownWords WordsUnknownTo(const Session::ReplicaSide& side) {
 constexpr int64_t kRefillMs = 5;
 constexpr size_t kImageChunk = 256 << 10;
 
+std::optional<persistence::BackLengths> BackLengthsFor(const Session::ReplicaSide& side) {
+  if (side.only_image) return std::nullopt;                         // any server may load a backup
+  if (side.is_tessera()) return persistence::BackLengths::kPadded;  // although it announces a version of Valkey
+  return side.back_lengths;
+}
+
 // What an image holds. One serves all who want the same.
 struct Contents {
   explicit Contents(const Session::ReplicaSide& side)
       : keys(side.wants_keys),
         functions(side.wants_functions),
         producers(side.only_image || side.features.Knows(store::kStreamProducers)),
-        field_expiry(side.only_image && side.field_expiry == FieldExpiryWords::kNone ? FieldExpiryWords::kRedis
-                                                                                     : side.field_expiry),
-        back_lengths(side.back_lengths) {}
+        field_expiry(side.is_valkey_9 ? FieldExpiryWords::kValkey : FieldExpiryWords::kRedis),
+        back_lengths(BackLengthsFor(side)) {}
   bool operator==(const Contents&) const = default;
 
   bool keys, functions, producers;
-  FieldExpiryWords field_expiry;  // a backup keeps what it can; restoring it is another matter
+  FieldExpiryWords field_expiry;
   std::optional<persistence::BackLengths> back_lengths;
 };
 
@@ -153,9 +157,6 @@ class Replicas::Snapshot {
     return more;
   }
 
-  uint64_t field_expiries_left_out() const {
-    return save_ != nullptr ? save_->field_expiries_left_out() : job_ != nullptr ? job_->field_expiries_left_out() : 0;
-  }
   bool done() const { return !error_.empty() || saved_ || (job_ != nullptr && job_->complete()); }
   SnapshotProgress progress() const {
     const int64_t seconds = (owner_.loop_.now().mono_ms() - started_ms_) / 1000;
@@ -242,6 +243,26 @@ std::string Replicas::RefusalOf(const Session& session) const {
                      missing->servers);
 }
 
+std::string Replicas::RefusalOfFieldExpiry() const {
+  for (const Session* session : replicas_) {
+    const Session::ReplicaSide& side = *session->replica;
+    if (side.only_image || side.features.Knows(store::kFieldExpiry)) continue;
+    return fmt::format("ERR Hash fields cannot get an expiry while replica {}:{} is connected. Replace it with {}",
+                       AddressOf(*session), side.port, store::kFieldExpiry.servers);
+  }
+  return {};
+}
+
+std::unique_ptr<PeerCall> Replicas::Probe(Session& session, std::function<void()> done) const {
+  // Not the announced address, with which a replica could direct this node to any host.
+  const PeerAddress address = {PeerIpOf(session), session.replica->port, services_.config.tls_replication};
+  return ProbeReplica(services_.peers, address, [side = session.replica, done = std::move(done)](ProbedReplica found) {
+    if (found.has_field_expiry) side->features.AddCapability(store::kFieldExpiry.capability);
+    if (found.back_lengths) side->back_lengths = found.back_lengths;
+    done();
+  });
+}
+
 void Replicas::Synchronise(Session& session, std::string_view id, int64_t requested,
                            std::optional<int64_t> data_offset) {
   Replication& replication = services_.replication;
@@ -300,36 +321,24 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   if (!side.only_image && !side.is_follower && side.port != 0)
     services_.activity.AddRepetition(RepeatedEvent::kFullSync, fmt::format("{}:{}", AddressOf(session), side.port));
   log::Notice("Full resync requested by replica {}:{}", AddressOf(session), side.port);
-  LearnBackLengths(session);
+  if (side.features.is_server() && !side.back_lengths)
+    log::Notice("Cannot learn the version of replica {}:{}, so short-back-lengths applies to its snapshot",
+                PeerIpOf(session), side.port);
   loop_.Post([this] { StartSnapshotIfDue(); });
-}
-
-void Replicas::LearnBackLengths(Session& session) {
-  Session::ReplicaSide& side = *session.replica;
-  if (side.only_image) {
-    side.back_lengths.reset();  // any server may load a backup
-  } else if (side.is_tessera()) {
-    side.back_lengths = persistence::BackLengths::kPadded;  // although it announces a version of Valkey
-  } else if (side.field_expiry == FieldExpiryWords::kRedis && side.port != 0) {
-    // Not the announced address, with which a replica could direct this node to any host.
-    const PeerAddress replica = {PeerIpOf(session), side.port, services_.config.tls_replication};
-    side.probe = std::make_shared<BackLengthProbe>(services_.peers, replica, [this, &side, replica](auto found) {
-      if (!found)
-        log::Notice("Cannot learn the version of replica {}:{}, so short-back-lengths applies to its snapshot",
-                    replica.host, replica.port);
-      side.back_lengths = found;
-      side.probe.reset();
-      loop_.Post([this] { StartSnapshotIfDue(); });
-    });
-  }
 }
 
 void Replicas::StartSnapshot() {
   const config::Config& config = services_.config;
   std::vector<Session*> waiting;
   bool all_understand_eof = true;
-  for (Session* session : replicas_) {
-    if (session->replica->state != State::kWaiting || session->replica->probe != nullptr) continue;
+  const auto all = replicas_;
+  for (Session* session : all) {
+    if (session->replica->state != State::kWaiting) continue;
+    // The dataset may have changed since its request.
+    if (const std::string refusal = RefusalOf(*session); !refusal.empty()) {
+      session->link->CloseNow(refusal);
+      continue;
+    }
     // The others have theirs next.
     if (!waiting.empty() && Contents(*session->replica) != Contents(*waiting.front()->replica)) continue;
     waiting.push_back(session);
@@ -361,12 +370,6 @@ bool Replicas::Work() {
     log::Warning("Full synchronisation failed: {}. The replicas are disconnected and will retry.", finished->error());
     finished->ForEachTarget([](Session& session) { session.link->CloseNow("synchronisation failed"); });
     return false;
-  }
-  if (const uint64_t left_out = finished->field_expiries_left_out(); left_out != 0) {
-    log::Warning(
-        "{} hash(es) were sent to replicas that do not support field expiry (Redis up to 7.2). These replicas delete "
-        "fields when this server expires them, but would keep them forever once promoted",
-        left_out);
   }
   finished->ForEachTarget([&](Session& session) {
     Session::ReplicaSide& side = *session.replica;
@@ -436,7 +439,6 @@ void Replicas::Acknowledge(Session& session, int64_t offset, int64_t fsynced) {
 }
 
 void Replicas::Forget(Session& session) {
-  if (session.replica) session.replica->probe.reset();
   if (std::erase(replicas_, &session) == 0) return;
   Await(session);
   if (session.replica->only_image || session.replica->is_follower)
@@ -556,7 +558,7 @@ void Replicas::StartSnapshotIfDue() {
   int waiting = 0;
   bool all_understand_eof = true, has_backup = false;
   for (const Session* session : replicas_) {
-    if (session->replica->state != State::kWaiting || session->replica->probe != nullptr) continue;
+    if (session->replica->state != State::kWaiting) continue;
     ++waiting;
     has_backup |= session->replica->only_image || session->replica->is_follower;
     longest_wait_ms = std::max(longest_wait_ms, now_ms - session->replica->waiting_since_ms);

@@ -24,16 +24,16 @@
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
-#include "server/replication/field_expiry.h"
 #include "server/replication/stream_features.h"
+#include "server/replication/stream_filter.h"
 
 namespace tessera {
 
 class AbsentReplicas;
-class BackLengthProbe;
 class BacklogFile;
 class DiskThread;
 class EventLoop;
+class PeerCall;
 
 // Hangs on the session of a replica's connection.
 struct Session::ReplicaSide {
@@ -41,18 +41,17 @@ struct Session::ReplicaSide {
   bool is_online_replica() const { return state == State::kOnline && !is_follower; }
   bool is_tessera() const { return features.Knows(store::kStreamProducers); }
   State state = State::kHandshake;
+  bool has_announced_port = false;
   uint16_t port = 0;    // announced: listening-port
   std::string address;  // announced: ip-address
   bool understands_eof = false;
   bool understands_psync2 = false;
   std::optional<persistence::BackLengths> back_lengths;  // that it reads, if known
-  std::shared_ptr<BackLengthProbe> probe;                // its snapshot waits while this exists
-  // How it wants to be told when fields expire; for none see field_expiry.h.
-  persistence::FieldExpiryWords field_expiry = persistence::FieldExpiryWords::kNone;
+  bool is_valkey_9 = false;                              // or later; it has its own form for field expiries
   ReplicaFeatures features;
   std::optional<int64_t> databases;
   bool knows_slot_marks = false;  // CLUSTER SETSLOT in the stream
-  UnknownWords unknown;           // derived from the three above when the replica goes online
+  UnknownWords unknown;           // derived from the above when the replica goes online
   bool only_image = false;       // REPLCONF rdb-only: a backup, not a replica
   bool knows_hash_prefixes = false;
   bool acks_promptly = false;    // see kPromptAcksCapability
@@ -93,6 +92,10 @@ class Replicas {
 
   // Why nobody can follow who knows no more than this one says; empty if it can.
   std::string RefusalOf(const Session& session) const;
+  // Why no hash field may get an expiry now; empty if one may.
+  std::string RefusalOfFieldExpiry() const;
+  // Learns what another server can store, before it requests a synchronisation. Destroying the result cancels `done`.
+  [[nodiscard]] std::unique_ptr<PeerCall> Probe(Session& session, std::function<void()> done) const;
   // PSYNC and SYNC (`id` empty): takes the connection over. `id` "?" asks for everything.
   // A replica that reports its `data_offset` can continue from another offset (Replication::NearestResumePoint).
   void Synchronise(Session& session, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {});
@@ -147,7 +150,6 @@ class Replicas {
  private:
   class Snapshot;
   static bool Acknowledges(const Session& session, int64_t offset);
-  void LearnBackLengths(Session& session);
   bool MayMoreReplicasCome() const;
   void StartSnapshotIfDue();
   void StartSnapshot();

@@ -12,6 +12,7 @@ void ReplicaFeatures::AddCapability(std::string_view capability) {
 }
 
 bool ReplicaFeatures::Knows(const store::Feature& feature) const {
+  if (&feature == &store::kFieldExpiry && !is_server_) return true;
   return capabilities_.contains(feature.capability) ||
          (is_redis_8_ && !feature.needs_redis_module && !feature.optional);
 }

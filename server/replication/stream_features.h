@@ -15,6 +15,9 @@ class ReplicaFeatures {
  public:
   // From REPLCONF capa.
   void AddCapability(std::string_view capability);
+  // It has the handshake of a server, which could be promoted. Any other reader is a tool, and gets field expiries.
+  void MarkAsServer() { is_server_ = true; }
+  bool is_server() const { return is_server_; }
   bool Knows(const store::Feature& feature) const;
   // Whether it may try to load a snapshot. Redis 8 does not send its version or its modules, but it refuses a snapshot
   // with a feature that it lacks.
@@ -24,7 +27,7 @@ class ReplicaFeatures {
 
  private:
   std::set<std::string, std::less<>> capabilities_;
-  bool is_redis_8_ = false;
+  bool is_redis_8_ = false, is_server_ = false;
 };
 
 class StreamFeatures {

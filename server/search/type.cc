@@ -8,7 +8,7 @@
 #include "server/execution/offload/slice_scheduler.h"
 #include "server/execution/services.h"
 #include "server/memory/container_memory.h"
-#include "server/replication/field_expiry.h"
+#include "server/replication/stream_filter.h"
 #include "server/search/commands/commands.h"
 #include "server/search/indexes/redis_indexes.h"
 #include "server/search/options.h"

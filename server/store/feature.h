@@ -16,6 +16,10 @@ struct Feature {
   bool needs_redis_module = false;
 };
 
+inline constexpr Feature kFieldExpiry = {
+    .capability = "tessera-field-expiry",
+    .name = "expiring hash fields",
+    .servers = "Tessera, Valkey 9, or Redis 7.4 with a port that its primary can reach"};
 inline constexpr Feature kArrays = {
     .capability = "tessera-arrays", .name = "arrays", .servers = "Redis 8.8 or Tessera"};
 // Added in the same release as arrays, so they share a capability.

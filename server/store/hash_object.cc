@@ -56,7 +56,8 @@ const FlatForm* Hash::flat_form() const {
     return hash;
   };
   static constexpr FlatForm kForm = {Type::kHash, "hash", nullptr, kFlatten, kRestore};
-  return &kForm;
+  static constexpr FlatForm kFormWithExpiries = {Type::kHash, "hash", &kFieldExpiry, kFlatten, kRestore};
+  return feature() != nullptr ? &kFormWithExpiries : &kForm;
 }
 
 ElementTree::Cursor Hash::Find(std::string_view field) const {

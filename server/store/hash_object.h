@@ -44,6 +44,9 @@ class Hash final : public Object {
   std::unique_ptr<Object> Clone() const override;
   Object* Relocate(Relocator& relocator) override;
   const FlatForm* flat_form() const override;
+  const Feature* feature() const override {
+    return Hash::FirstElementExpiryMs() != kNoExpiry ? &kFieldExpiry : nullptr;
+  }
 
   // Not valid() when missing. The element is the field; its value follows it (ValueOf).
   ElementTree::Cursor Find(std::string_view field) const;
@@ -64,7 +67,6 @@ class Hash final : public Object {
   bool Erase(std::string_view field);
 
   // ---- expiry of single fields, in Unix milliseconds (hash_times.cc)
-  void ForgetExpiries();
   int64_t ExpiryOf(std::string_view field) const;
   int64_t ExpiryOf(const uint8_t* element) const;
   uint64_t CountDue(int64_t now_ms) const;

@@ -56,17 +56,11 @@ bool IsEarlier(int64_t a_ms, int64_t b_ms) { return static_cast<uint64_t>(a_ms) 
   first_ms_ = kNoExpiry;
 }
 
-void Hash::ForgetExpiries() {
-  delete separate_times();
-  if (has_inline_times()) tree_ = CopyFields(tree_, ElementTree::Use::kHash, period_, NoTime);
-  expiries_ = nullptr;
-}
-
 [[gnu::noinline]] void Hash::SeparateInlineTimes() {
   auto times = std::make_unique<FieldExpiries>(tree_.seed());
   for (auto at = tree_.Begin(); at.valid(); at.Next())
     if (const int64_t ms = ExpiryOf(at.element()); ms != kNoExpiry) times->Set(PackedAt(at.element()), ms);
-  ForgetExpiries();
+  tree_ = CopyFields(tree_, ElementTree::Use::kHash, period_, NoTime);
   expiries_ = times.release();
 }
 

@@ -266,22 +266,6 @@ void Keyspace::ClearSections() {
   for (auto& [name, section] : sections_) section.Clear();
 }
 
-void Keyspace::ForgetElementExpiries() {
-  for (const auto& database : databases_) {
-    auto& expiries = database->tables_->element_expiries;
-    while (!expiries.empty()) {
-      const std::string key = expiries.Pop();
-      EndCommand();
-      if (!ReadFromDisk(database->Peek(key)).empty()) continue;
-      const Database::Editing editing = database->BeginEdit(key);
-      if (editing.object == nullptr) continue;
-      if (auto* hash = dynamic_cast<Hash*>(editing.object)) hash->ForgetExpiries();
-      if (auto* set = dynamic_cast<store::Set*>(editing.object)) set->ForgetExpiries();
-      database->EndEdit(editing, Database::Edited::kNo);
-    }
-  }
-}
-
 bool Keyspace::FreeStep(size_t entry_budget) {
   constexpr size_t kEntriesPerPage = 64;  // take as long to free as a page takes to give back
   const size_t pages = std::max<size_t>(entry_budget / kEntriesPerPage, 1);

@@ -557,9 +557,7 @@ class Keyspace {
   void ExpireSkipped(std::span<const uint16_t> slots);
   // For tests of lazy expiry: without, ExpireStep does nothing.
   void SetActiveExpiry(bool on) { active_expiry_ = on; }
-  // Expiries of elements: whether there are any, and the end of all of them; the elements stay.
   bool HasElementExpiries() const;
-  void ForgetElementExpiries();
   bool Has(const Feature& feature) const;
   // Calls `callback` once, before the first value with the feature is stored. It may add an observer, so that a server
   // without such values pays nothing for one.

@@ -239,10 +239,6 @@ void Set::AdoptExpiries(FieldExpiries expiries) {
   has_expiries_ = true;
 }
 
-void Set::ForgetExpiries() {
-  if (has_expiries_) *expiries_ = FieldExpiries(tree_.seed());
-}
-
 int64_t Set::ExpiryOf(std::string_view member) const {
   if (!has_expiries_) return kNoExpiry;
   PackBuffer packed;

@@ -125,7 +125,6 @@ class Set final : public Object {
   bool SetExpiry(std::string_view member, int64_t unix_ms, const SetLimits& limits);
   // Some member must have an expiry.
   void ShiftExpiries(int64_t ms) { expiries_->Shift(ms); }
-  void ForgetExpiries();
   std::vector<std::string> EraseDue(int64_t now_ms, size_t limit, std::span<const std::string_view> wanted = {}) {
     return EraseDueElements(*this, has_expiries_ ? expiries_ : nullptr, now_ms, limit, wanted);
   }

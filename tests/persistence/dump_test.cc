@@ -73,7 +73,6 @@ TEST(DumpWriter, LeavesFieldExpiriesOutForOlderReaders) {
     dump.Finish();
     const int version = words == FieldExpiryWords::kRedis ? 12 : told ? 80 : 10;
     EXPECT_EQ(out[out.size() - 10], version) << "Redis 7.2 must refuse what it does not know";
-    EXPECT_EQ(dump.field_expiries_left_out(), told ? 0u : 1u);
     EXPECT_EQ(out[0] == 4, !told) << "4 is the hash that every version reads";
     Fields fields;
     EXPECT_EQ(ReadDump(out, {}, fields).read, DumpRead::kOk);

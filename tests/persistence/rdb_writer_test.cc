@@ -93,7 +93,6 @@ TEST(RdbWriter, CallsItselfNewerOnlyWhereOlderReadersWouldStop) {
   EXPECT_EQ(version(false, FieldExpiryWords::kValkey), "REDIS0010");
   EXPECT_EQ(version(true, FieldExpiryWords::kRedis), "REDIS0012");
   EXPECT_EQ(version(true, FieldExpiryWords::kValkey), "VALKEY080");
-  EXPECT_EQ(version(true, FieldExpiryWords::kNone), "REDIS0010") << "they are left out";
   const auto version_with = [](const RdbInfo& info, bool producers = true) {
     std::string out;
     RdbWriter(&out, {.producers = producers}).Header(info);

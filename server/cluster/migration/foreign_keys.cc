@@ -11,9 +11,9 @@
 #include "server/cluster/migration/slot_imports.h"
 #include "server/execution/execution_unit.h"
 #include "server/records/log.h"
-#include "server/replication/field_expiry.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
+#include "server/replication/stream_filter.h"
 #include "server/store/keyspace.h"
 
 namespace tessera {

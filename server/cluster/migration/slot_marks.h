@@ -3,7 +3,7 @@
 //
 // The primary sends each change of its marks as CLUSTER SETSLOT in the replication stream, as Valkey does. A mark
 // therefore arrives before the keys that move under it. The commands are not written to the AOF, and replicas that do
-// not understand them get a PING instead (replication/field_expiry.h).
+// not understand them get a PING instead (replication/stream_filter.h).
 //
 // Marks belong to a replication history. A replica drops them when it joins another history or loads a snapshot, and
 // the primary repeats all of its marks whenever a replica connects. With synchronous replication a replica may have to

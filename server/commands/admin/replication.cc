@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "protocol/split_args.h"
+#include "server/base/version.h"
 #include "server/clients/blocking.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/failover_group.h"
@@ -16,14 +17,15 @@
 #include "server/execution/offload/slice_scheduler.h"
 #include "server/execution/reply_barrier.h"
 #include "server/execution/reply_later.h"
+#include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/database_counts.h"
-#include "server/replication/field_expiry.h"
-#include "server/replication/primary_link.h"
 #include "server/replication/missing_end.h"
+#include "server/replication/primary_link.h"
 #include "server/replication/replicas.h"
 #include "server/replication/replication.h"
+#include "server/replication/stream_filter.h"
 #include "server/values/back_lengths.h"
 
 namespace tessera {
@@ -35,7 +37,6 @@ constexpr std::string_view kUnappliedWrites =
     "IOERR Writes from the primary cannot be applied, because tiering-dir has failed. Repair it, or give them up "
     "with CLIENT KILL TYPE master";
 
-using persistence::FieldExpiryWords;
 using protocol::ArgReader;
 using protocol::EqualsIgnoreCase;
 
@@ -251,6 +252,30 @@ int64_t FailingPercentIn(Argv argv) {
   return std::clamp<int64_t>(protocol::ParseInt64(argv[3]).value_or(0), 0, 100);
 }
 
+// Tessera announces a version of Valkey too, after its capabilities.
+void ReadValkeyVersion(std::string_view version, Session::ReplicaSide& side) {
+  side.back_lengths = BackLengthsOfValkey(version);
+  side.is_valkey_9 = !side.is_tessera() && IsVersionAtLeast(version, 9, 0);
+  if (side.is_valkey_9) side.features.AddCapability(store::kFieldExpiry.capability);
+}
+
+// Each server that can load our snapshots announces its port and psync2. The reply to that waits for the probe, so
+// that its result is known when PSYNC arrives.
+void AnswerHandshake(CommandContext& ctx, const std::string& status) {
+  Session::ReplicaSide* side = ctx.session.replica.get();
+  const bool is_other_server =
+      side != nullptr && side->has_announced_port && side->understands_psync2 && !side->is_tessera();
+  if (!is_other_server || side->features.is_server()) return ctx.reply.SimpleString(status);
+  side->features.MarkAsServer();
+  const bool has_address = side->port != 0 && !ctx.session.unix_socket;
+  if (!has_address || !MayBlock(ctx)) return ctx.reply.SimpleString(status);
+  const auto probe = std::make_shared<std::unique_ptr<PeerCall>>();
+  const auto answer = [pending = Defer(ctx, probe, Concerns::kSettings), status] {
+    pending.Finish([status](protocol::ReplyWriter& reply) { reply.SimpleString(status); });
+  };
+  *probe = ctx.services.replication.replicas().Probe(ctx.session, answer);
+}
+
 void ReplConf(CommandContext& ctx) {
   if (ctx.argv.size() % 2 == 0) return ctx.reply.Error(kSyntaxError);
   Replication& replication = ctx.services.replication;
@@ -263,14 +288,11 @@ void ReplConf(CommandContext& ctx) {
     const std::string_view option = ctx.argv[i], value = ctx.argv[i + 1];
     if (ctx.argv.size() == 3 && value == kDeploymentIdCapability && EqualsIgnoreCase(option, "capa"))
       return ctx.reply.SimpleString(fmt::format("OK {}", replication.deployment_id()));
-    // Who says more than one thing means the first: Tessera takes either.
-    if (const auto words = FieldExpiryWordsOf(option, value);
-        words != FieldExpiryWords::kNone && side().field_expiry == FieldExpiryWords::kNone)
-      side().field_expiry = words;
     if (EqualsIgnoreCase(option, "listening-port")) {
       const auto port = protocol::ParseInt64(value);
       if (!port || *port < 0 || *port > 65535) return ctx.reply.Error(kNotAnInteger);
       side().port = static_cast<uint16_t>(*port);
+      side().has_announced_port = true;
     } else if (EqualsIgnoreCase(option, "ip-address")) {
       if (value.size() > 255)
         return ctx.reply.Error(
@@ -288,7 +310,7 @@ void ReplConf(CommandContext& ctx) {
         status = "OK " + DatabasesWord(ctx.keyspace.database_count());
       }
     } else if (EqualsIgnoreCase(option, "version")) {
-      side().back_lengths = BackLengthsOfValkey(value);
+      ReadValkeyVersion(value, side());
     } else if (EqualsIgnoreCase(option, "ack")) {
       // Acknowledgements are not answered: the replica is only listening to the stream.
       const auto offset = protocol::ParseInt64(value);
@@ -320,7 +342,7 @@ void ReplConf(CommandContext& ctx) {
       return ctx.reply.Error(fmt::format("ERR Unrecognized REPLCONF option: {}", option));
     }
   }
-  ctx.reply.SimpleString(status);
+  AnswerHandshake(ctx, status);
 }
 
 void Synchronise(CommandContext& ctx, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {}) {

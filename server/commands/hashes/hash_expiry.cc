@@ -10,8 +10,19 @@
 #include "server/commands/hashes/hash_arguments.h"
 #include "server/commands/specs.h"
 #include "server/commands/table.h"
+#include "server/replication/replicas.h"
+#include "server/replication/replication.h"
 
 namespace tessera {
+
+bool CheckReplicasStoreFieldExpiry(CommandContext& ctx) {
+  // An import of slots can still fail, and then its source keeps the keys.
+  const bool has_happened = IsDecided(ctx) && ctx.session.kind != SessionKind::kSlotSource;
+  if (has_happened || ctx.trial != nullptr) return true;
+  const std::string refusal = ctx.services.replication.replicas().RefusalOfFieldExpiry();
+  if (!refusal.empty()) ctx.reply.Error(refusal);
+  return refusal.empty();
+}
 
 void PropagateFields(CommandContext& ctx, std::vector<std::string_view> command,
                      const std::vector<std::string_view>& fields) {
@@ -92,13 +103,14 @@ void Expire(CommandContext& ctx, int64_t unit_ms, int64_t base_ms) {
                          ? ReadConditionsAndFieldsOfValkey(ctx, conditions, fields) && read_time() && check_key()
                          : check_key() && read_time() && ReadConditionsAndFields(ctx, conditions, fields);
   if (!right) return;
+  const bool in_the_past = IsAlreadyExpired(ctx, expiry_ms);
+  if (entry && !in_the_past && !CheckReplicasStoreFieldExpiry(ctx)) return;
   ctx.reply.Array(static_cast<int64_t>(fields.size()));
   if (!entry) {
     for (size_t i = 0; i < fields.size(); ++i) ctx.reply.Integer(kNoField);
     return;
   }
 
-  const bool in_the_past = IsAlreadyExpired(ctx, expiry_ms);
   FieldExpiryChange change;
   change.set.reserve(fields.size());
   Edit<Hash> hash(ctx, key, entry);

@@ -46,6 +46,10 @@ struct FieldExpiryChange {
   void Announce(CommandContext& ctx, std::string_view key, int64_t expiry_ms, bool hash_removed) const;
 };
 
+// Replies and returns false while a replica is connected that cannot store the expiry of a field. It would otherwise
+// have to be disconnected, and the shard would lose its failover.
+bool CheckReplicasStoreFieldExpiry(CommandContext& ctx);
+
 // `command` with `fields` behind it, unless there are none.
 void PropagateFields(CommandContext& ctx, std::vector<std::string_view> command,
                      const std::vector<std::string_view>& fields);

@@ -1,5 +1,5 @@
 // Fields of a hash together with their expiry: HSETEX, HGETEX, HGETDEL. In the stream they are HSET, HDEL, HPEXPIREAT
-// and HPERSIST; replication/field_expiry.h says what of that a replica gets which does not know field expiry.
+// and HPERSIST.
 #include <fmt/format.h>
 
 #include <vector>
@@ -149,6 +149,7 @@ void HSetEx(CommandContext& ctx) {
   if (!FieldConditionsHold(options, entry)) return ctx.reply.Integer(0);
 
   const bool in_the_past = options.expires() && IsAlreadyExpired(ctx, options.expiry_ms);
+  if (options.expires() && !in_the_past && !CheckReplicasStoreFieldExpiry(ctx)) return;
   const store::HashLimits limits = HashLimitsOf(ctx.config);
   const int64_t expiry_ms = options.expires() && !in_the_past ? options.expiry_ms : store::kNoExpiry;
   std::vector<std::string_view> names;
@@ -194,6 +195,8 @@ void HGetEx(CommandContext& ctx) {
   };
   if (!CheckKeyAndArguments(ctx, find, [&] { return ReadOptions(ctx, Use::kReads, options); })) return;
   if (ctx.session.of_valkey && !ReadTime(ctx, options)) return;
+  const bool in_the_past = options.expires() && IsAlreadyExpired(ctx, options.expiry_ms);
+  if (entry && options.expires() && !in_the_past && !CheckReplicasStoreFieldExpiry(ctx)) return;
   ctx.reply.Array(static_cast<int64_t>(options.fields.size()));
   if (!entry) {
     for (size_t i = 0; i < options.fields.size(); ++i) ctx.reply.Null();
@@ -204,7 +207,6 @@ void HGetEx(CommandContext& ctx) {
     return;
   }
 
-  const bool in_the_past = options.expires() && IsAlreadyExpired(ctx, options.expiry_ms);
   FieldExpiryChange change;
   change.set.reserve(options.fields.size());
   std::vector<std::string_view> persisted;

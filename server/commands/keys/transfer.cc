@@ -17,6 +17,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_marks.h"
 #include "server/commands/data.h"
+#include "server/commands/hashes/hash_expiry.h"
 #include "server/commands/specs.h"
 #include "server/commands/streams/streams.h"
 #include "server/commands/table.h"
@@ -129,6 +130,7 @@ class Restored {
     if (!is_valid) return;
     value = builder.Take();
     fields_expire = value.object != nullptr && value.object->FirstElementExpiryMs() != store::kNoExpiry;
+    is_expiring_hash = fields_expire && value.object->type() == store::Type::kHash;
     // A replica may refuse the payload of a value that had to be repaired.
     needs_older_form = fields_expire || !value.repaired.empty() || persistence::IsNewerThanWritten(payload);
   }
@@ -148,7 +150,7 @@ class Restored {
   }
 
   persistence::DumpResult result;
-  bool is_valid = false, fields_expire = false, needs_older_form = false;
+  bool is_valid = false, fields_expire = false, is_expiring_hash = false, needs_older_form = false;
   BuiltValue value;
   store::Database* staged_in = nullptr;  // if a worker has moved the value there
   std::string older_form;
@@ -213,6 +215,8 @@ void StoreRestored(CommandContext& ctx, const RestoreOptions& options, int64_t e
   if (result.read == persistence::DumpRead::kUnsupportedType)
     return ctx.reply.Error(fmt::format("ERR Bad data format: {}, which this server does not support", result.reason));
   if (!restored.is_valid) return ctx.reply.Error("ERR Bad data format");
+  // Also for a key that has expired: with such a key, `tessera-cluster restore` checks its target.
+  if (restored.is_expiring_hash && !CheckReplicasStoreFieldExpiry(ctx)) return;
   if (expiry_ms != 0 && !options.absolute) {
     if (__builtin_add_overflow(expiry_ms, ctx.now.unix_ms, &expiry_ms)) expiry_ms = std::numeric_limits<int64_t>::max();
   }

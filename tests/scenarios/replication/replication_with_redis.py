@@ -17,7 +17,7 @@ from support.dataset import Held
 from support.process import Server
 from support.proxy import Proxy
 from support.resp import Client, ReplyError
-from support.scenario import contains, equal, like_redis_7, version_of
+from support.scenario import contains, equal, version_of
 from support.wait import eventually
 
 pytestmark = pytest.mark.long_form(30, long=True, rounds=30)
@@ -548,65 +548,21 @@ def test_replica_stops_reading_in_the_middle_of_the_image(options):
 
 
 @pytest.mark.release
-def test_field_expiry_and_a_redis_that_does_not_know_it(options):
-    """Redis 7.0 gets such hashes without expiries, and deletes fields when their Tessera primary says so; nothing else suffers."""
-    for diskless in ("no", "yes"):
-        primary = primary_of(options.server, repl_diskless_sync=diskless)
-        with primary.client() as client:
-            fields = [word for i in range(300) for word in (f"f{i}", i)]
-            for key in ("small", "gone"):
-                client.ok("HSET", key, *fields[:8])
-            client.ok("HSET", "large", *fields)
-            for key in ("small", "large"):
-                client.ok("HPEXPIRE", key, 6000, "FIELDS", 2, "f0", "f1")
-            client.ok("HPEXPIRE", "gone", 6000, "FIELDS", 4, "f0", "f1", "f2", "f3")
-            client.ok("HEXPIRE", "large", 100_000, "FIELDS", 1, "f2")
-            payload = client.ok("DUMP", "large")
-            between = replica_of(options.server, primary.port, repl_diskless_sync=diskless)
-            wait_for_link(between)
-            with Proxy(primary.port) as proxy:
-                direct, behind = (replica_of(options.reference, port, **like_redis_7(options.reference)) for port in (proxy.port, between.port))
-                for server in (direct, behind):
-                    wait_for_link(server)
-                contains(primary.log(), "do not support field expiry")
-                equal(between.call("HPTTL", "large", "FIELDS", 1, "f2")[0] > 90_000, True, "our own replica knows")
-                # In the stream, alone and in a transaction that Redis would otherwise refuse as a whole; over a cut link too.
-                for name in ("stream", "missed"):
-                    if name == "missed":
-                        proxy.refuse()
-                        eventually(lambda: not link_is_up(direct), 30, "link down")
-                    client.ok("HSET", name, "a", 1, "b", 2)
-                    client.ok("HPEXPIRE", name, 3000, "FIELDS", 1, "a")
-                    for command in (("MULTI",), ("SET", f"{name}:in", 1), ("HPEXPIRE", name, 3000, "FIELDS", 1, "a"), ("hpersist", name, "FIELDS", 1, "b"),
-                                    ("SET", f"{name}:in2", 2), ("EXEC",)):  # fmt: skip
-                        client.ok(*command)
-                    client.ok("RESTORE", f"{name}:restored", 0, payload)
-                    proxy.accept()
-                    wait_for_link(direct)
-                equal(client.ok("HPTTL", "stream:restored", "FIELDS", 1, "f2")[0] > 90_000, True)
-                wait_until_caught_up(primary, between)
-                equal(between.call("HPTTL", "stream:restored", "FIELDS", 1, "f2")[0] > 90_000, True, "restored at our own replica")
-                left = {"small": 2, "large": 298, "gone": 0, "stream": 1, "missed": 1, "stream:restored": 298, "missed:restored": 298}
-                eventually(lambda: {key: client.ok("HLEN", key) for key in left} == left, 60, "all fields that run out are gone")
-                for server in (between, direct, behind):
-                    same(primary, server)
-                equal(stat(primary, "sync_partial_ok"), 1, "partial resyncs")
-            for server in (direct, behind):
-                assert "CRITICAL" not in server.log() and "sending an error to its master" not in server.log(), server.log()[-2000:]
-            # To move such a key there is refused rather than its expiry lost without a word.
-            target = Server(options.reference).start()
-            if version_of(options.reference) < (7, 4):
-                reply = client("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000)
-                contains(reply, b"ERR Target instance replied with error: ERR DUMP payload version or checksum are wrong")
-            else:
-                client.ok("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000, "COPY")
-                assert target.call("HTTL", "large", "FIELDS", 1, "f2")[0] > 90_000
-                target.call("DEL", "large")
-            equal(client.ok("HLEN", "large"), 298)
-            client.ok("HPERSIST", "large", "FIELDS", 1, "f2")
-            equal(client("MIGRATE", "127.0.0.1", target.port, "large", 0, 25000), b"OK")
-            equal(target.call("HLEN", "large"), 298)
-        kill(primary, between, direct, behind, target)
+def test_migrate_keeps_the_expiry_of_fields_or_fails(options):
+    source, target = Server(options.server).start(), Server(options.reference).start()
+    with source.client() as client:
+        client.ok("HSET", "hash", "a", 1, "b", 2)
+        client.ok("HEXPIRE", "hash", 100_000, "FIELDS", 1, "a")
+        if version_of(options.reference) < (7, 4):
+            reply = client("MIGRATE", "127.0.0.1", target.port, "hash", 0, 25000)
+            contains(reply, b"ERR Target instance replied with error: ERR DUMP payload version or checksum are wrong")
+        else:
+            client.ok("MIGRATE", "127.0.0.1", target.port, "hash", 0, 25000, "COPY")
+            assert target.call("HTTL", "hash", "FIELDS", 1, "a")[0] > 90_000
+            target.call("DEL", "hash")
+        equal(client.ok("HPERSIST", "hash", "FIELDS", 1, "a"), [1])
+        equal(client("MIGRATE", "127.0.0.1", target.port, "hash", 0, 25000), b"OK")
+        equal(target.call("HLEN", "hash"), 2)
 
 
 @pytest.mark.release

@@ -1,4 +1,4 @@
-#include "server/replication/field_expiry.h"
+#include "server/replication/stream_filter.h"
 
 #include <algorithm>
 #include <array>
@@ -6,15 +6,11 @@
 #include <optional>
 
 #include "protocol/args.h"
-#include "protocol/number.h"
 #include "server/replication/filler.h"
 
 namespace tessera {
 namespace {
 
-// All of them, in the words that primaries pass on.
-constexpr std::array<std::string_view, 5> kOfFieldExpiry = {"HPEXPIREAT", "HPERSIST", "HEXPIREAT", "HPEXPIRE",
-                                                            "HEXPIRE"};
 constexpr std::array<std::string_view, 2> kOfProducers = {"XIDMPRECORD", "XCFGSET"};
 constexpr std::string_view kOfSlotMigrations = "CLUSTER\r\n$9\r\nSYNCSLOTS";
 constexpr std::string_view kOfSlotMarks = "CLUSTER\r\n$7\r\nSETSLOT";
@@ -25,8 +21,7 @@ bool IsUnknown(UnknownWords unknown, std::string_view text) {
   const auto begins = [text](std::string_view name) {
     return protocol::EqualsIgnoreCase(text.substr(0, name.size()), name);
   };
-  return (unknown.field_expiry && std::ranges::any_of(kOfFieldExpiry, begins)) ||
-         (unknown.producers && std::ranges::any_of(kOfProducers, begins)) ||
+  return (unknown.producers && std::ranges::any_of(kOfProducers, begins)) ||
          (unknown.slot_migrations && begins(kOfSlotMigrations)) || (unknown.slot_marks && begins(kOfSlotMarks)) ||
          (unknown.imports_with_keys && begins(kOfSlotMigrations) && text.ends_with(kSyncSlotsWithKeys)) ||
          (unknown.search && (begins("FT.") || begins("_FT.")) && !begins("FT.SUG"));  // suggestions are keys
@@ -77,19 +72,6 @@ void AppendFillers(std::string& out, size_t length) {
 }
 
 }  // namespace
-
-persistence::FieldExpiryWords FieldExpiryWordsOf(std::string_view option, std::string_view value) {
-  using persistence::FieldExpiryWords;
-  using protocol::EqualsIgnoreCase;
-  constexpr int64_t kValkeyWithFieldExpiry = 9;
-  if (EqualsIgnoreCase(option, "capa") &&
-      (EqualsIgnoreCase(value, kFieldExpiryCapability) || EqualsIgnoreCase(value, "rdb-channel-repl")))
-    return FieldExpiryWords::kRedis;
-  const std::optional<int64_t> major = protocol::ParseInt64(value.substr(0, value.find('.')));
-  if (EqualsIgnoreCase(option, "version") && major.value_or(0) >= kValkeyWithFieldExpiry)
-    return FieldExpiryWords::kValkey;
-  return FieldExpiryWords::kNone;
-}
 
 bool MaySpeakOf(UnknownWords unknown, std::string_view stream) {
   // Every name has a length line before it: cheaper to search than to read all commands.

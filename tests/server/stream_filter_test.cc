@@ -1,4 +1,4 @@
-#include "server/replication/field_expiry.h"
+#include "server/replication/stream_filter.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 namespace tessera {
 namespace {
 
-constexpr UnknownWords kUnknown = {.field_expiry = true, .producers = true};
+constexpr UnknownWords kUnknown = {.producers = true};
 
 std::string Command(const std::vector<std::string>& words) {
   std::string out = fmt::format("*{}\r\n", words.size());
@@ -33,10 +33,10 @@ std::vector<std::string> Names(std::string_view bytes) {
   return names;
 }
 
-TEST(FieldExpiryOfStreams, GivesWayToAsManyBytesThatDoNothing) {
+TEST(StreamFilter, GivesWayToAsManyBytesThatDoNothing) {
   for (size_t length = 1; length < 1500; ++length) {
     const std::string set = Command({"SET", "k", "v"});
-    const std::string hidden = Command({"HPEXPIREAT", "k", "4000000000000", "FIELDS", "1", std::string(length, 'f')});
+    const std::string hidden = Command({"XIDMPRECORD", "k", "producer", "message", std::string(length, 'f')});
     const std::string stream = Command({"MULTI"}) + set + hidden + set + Command({"EXEC"});
     ASSERT_TRUE(MaySpeakOf(kUnknown, stream));
     const std::string plain = Without(kUnknown, stream);
@@ -48,11 +48,11 @@ TEST(FieldExpiryOfStreams, GivesWayToAsManyBytesThatDoNothing) {
   }
 }
 
-TEST(FieldExpiryOfStreams, LeavesOtherBytesAlone) {
+TEST(StreamFilter, LeavesOtherBytesAlone) {
   const std::string others =
-      "\n" + Command({"HSET", "HPEXPIREAT", "\r\nHPERSIST"}) + Command({"HDEL", "k", "f"}) + "\n";
+      "\n" + Command({"HSET", "XCFGSET", "\r\nXCFGSET"}) + Command({"HPERSIST", "k", "FIELDS", "1", "f"}) + "\n";
   EXPECT_EQ(Without(kUnknown, others), others);
-  const std::string whole = Command({"hpersist", "k", "FIELDS", "1", "f"});
+  const std::string whole = Command({"xcfgset", "k", "IDMP-MAXSIZE", "1"});
   for (size_t cut = 1; cut < whole.size(); ++cut) {
     EXPECT_EQ(Without(kUnknown, whole.substr(0, cut)), whole.substr(0, cut));
   }
@@ -63,8 +63,8 @@ TEST(FieldExpiryOfStreams, LeavesOtherBytesAlone) {
 TEST(ProducersOfStreams, GiveWayOnlyToWhoDoesNotKnowThem) {
   for (const std::string& command :
        {Command({"XIDMPRECORD", "", "p", "m", "1-1"}), Command({"XCFGSET", "", "IDMP-MAXSIZE", "1"})}) {
-    EXPECT_EQ(Without({.field_expiry = true}, command), command);
-    EXPECT_FALSE(MaySpeakOf({.field_expiry = true}, command));
+    EXPECT_EQ(Without({.search = true}, command), command);
+    EXPECT_FALSE(MaySpeakOf({.search = true}, command));
     ASSERT_TRUE(MaySpeakOf({.producers = true}, command));
     const std::string plain = Without({.producers = true}, command);
     EXPECT_EQ(plain.size(), command.size());
@@ -77,25 +77,11 @@ TEST(SlotMigrationsOfStreams, GiveWayOnlyToWhoDoesNotKnowThem) {
   for (const std::string& command :
        {Command({"CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", node, "NAME", node, "SLOTSRANGE", "0", "0"}),
         Command({"CLUSTER", "SYNCSLOTS", "FINISH", "STATE", "SUCCESS", "NAME", node, "MESSAGE", ""})}) {
-    EXPECT_EQ(Without({.field_expiry = true, .producers = true}, command), command);
+    EXPECT_EQ(Without({.producers = true}, command), command);
     ASSERT_TRUE(MaySpeakOf({.slot_migrations = true}, command));
     const std::string plain = Without({.slot_migrations = true}, command);
     EXPECT_EQ(plain.size(), command.size());
     EXPECT_EQ(Names(plain), std::vector<std::string>{"PING"});
-  }
-}
-
-TEST(FieldExpiryOfReplicas, IsToldInTheWordsThatTheyShowToKnow) {
-  using persistence::FieldExpiryWords;
-  EXPECT_EQ(FieldExpiryWordsOf("capa", "tessera-field-expiry"), FieldExpiryWords::kRedis);
-  EXPECT_EQ(FieldExpiryWordsOf("CAPA", "rdb-channel-repl"), FieldExpiryWords::kRedis) << "Redis 8";
-  EXPECT_EQ(FieldExpiryWordsOf("version", "9.1.0"), FieldExpiryWords::kValkey);
-  EXPECT_EQ(FieldExpiryWordsOf("version", "10.0.0"), FieldExpiryWords::kValkey);
-  for (std::string_view version : {"8.1.4", "", "x", "."}) {
-    EXPECT_EQ(FieldExpiryWordsOf("version", version), FieldExpiryWords::kNone) << version;
-  }
-  for (std::string_view capability : {"eof", "psync2", "9"}) {
-    EXPECT_EQ(FieldExpiryWordsOf("capa", capability), FieldExpiryWords::kNone) << capability;
   }
 }
 

@@ -1,0 +1,176 @@
+"""A replica gets the expiry times of hash fields, or no field expires while it is connected."""
+
+import os
+
+import pytest
+
+from support.all_types import link_is_up, wait_until_caught_up
+from support.cluster_tool import tool
+from support.ports import free_port
+from support.process import Server, run, temporary_directory
+from support.proxy import Proxy
+from support.resp import Error
+from support.scenario import contains, equal, like_redis_7
+from support.shards import Shards, ended_migration
+from support.wait import eventually
+
+FAR_MS = 4_000_000_000_000
+REFUSAL = "the dataset has expiring hash fields"
+
+
+def primary_with_hash(options, expires=False, **more):
+    primary = Server(options.server, repl_diskless_sync_delay=0, **more).start()
+    primary.call("HSET", "hash", "a", 1, "b", 2)
+    if expires:
+        equal(expire(primary), [1])
+    return primary
+
+
+def expire(server, key="hash", field="a"):
+    with server.client() as client:
+        return client("HPEXPIREAT", key, FAR_MS, "FIELDS", 1, field)
+
+
+def replica_of(binary, primary, **more):
+    return Server(binary, replicaof=["127.0.0.1", primary.port], repl_diskless_sync_delay=0, **more).start()
+
+
+def wait_for_refusal(replica):
+    eventually(lambda: REFUSAL in replica.log(), 60, f"{replica} is refused")
+    assert not link_is_up(replica)
+
+
+@pytest.mark.against("redis-7.4", "redis-8", "valkey")
+@pytest.mark.parametrize("password", [None, "secret"])
+def test_a_replica_that_can_store_the_times_gets_them(options, password):
+    primary = primary_with_hash(options, expires=True)
+    disguise = {} if "valkey" in os.path.basename(options.reference) else like_redis_7(options.reference)
+    with Proxy(primary.port) as proxy, replica_of(options.reference, proxy, requirepass=password, **disguise).client() as replica:
+        if password:
+            replica.ok("AUTH", password)
+        eventually(lambda: replica("HPEXPIRETIME", "hash", "FIELDS", 2, "a", "b") == [FAR_MS, -1], 60, "the snapshot's times")
+        proxy.refuse()
+        eventually(lambda: primary.info("replication")["connected_slaves"] == "0")
+        equal(expire(primary, field="b"), [1])
+        proxy.accept()
+        eventually(lambda: replica("HPEXPIRETIME", "hash", "FIELDS", 1, "b") == [FAR_MS], 60, "the backlog's times")
+        equal(primary.call("HSETEX", "hash", "PXAT", FAR_MS + 1, "FIELDS", 1, "c", 3), 1)
+        eventually(lambda: replica("HPEXPIRETIME", "hash", "FIELDS", 1, "c") == [FAR_MS + 1], 60, "the stream's times")
+    equal(primary.info("stats")["sync_full"], "1")
+
+
+@pytest.mark.against("redis-7.2")
+def test_no_field_gets_an_expiry_while_another_replica_is_connected(options):
+    payload = primary_with_hash(options, expires=True).call("DUMP", "hash")
+    primary = primary_with_hash(options)
+    replica = replica_of(options.reference, primary)
+    wait_until_caught_up(primary, replica)
+    fields = ("FIELDS", 1, "a")
+    client = primary.client()
+    for command in (
+        ("HEXPIRE", "hash", 100, *fields),
+        ("HPEXPIREAT", "hash", FAR_MS, *fields),
+        ("HGETEX", "hash", "EX", 100, *fields),
+        ("HSETEX", "new", "EX", 100, *fields, 1),
+        ("RESTORE", "hash", 0, payload, "REPLACE"),
+        ("EVAL", "return redis.call('HEXPIRE', KEYS[1], 100, 'FIELDS', 1, 'a')", 1, "hash"),
+    ):
+        reply = client(*command)
+        assert isinstance(reply, Error), (command, reply)
+        contains(reply.decode(), f"replica {replica.address} is connected")
+    equal((client("HTTL", "hash", *fields), client("EXISTS", "new")), ([-1], 0))
+
+    # None of these leaves an expiry.
+    equal(client("HEXPIRE", "missing", 100, *fields), [-2])
+    equal(client("HSETEX", "hash", "KEEPTTL", "FIELDS", 1, "c", 3), 1)
+    equal(client("HGETEX", "hash", "PERSIST", *fields), [b"1"])
+    equal(client("HPERSIST", "hash", *fields), [-1])
+    equal(client("HEXPIRE", "hash", 0, *fields), [2])
+    wait_until_caught_up(primary, replica)
+    equal(replica.call("HGETALL", "hash"), [b"b", b"2", b"c", b"3"])
+    equal((primary.info("stats")["sync_full"], replica.info("stats")["unexpected_error_replies"]), ("1", "0"))
+
+    replica.kill()
+    eventually(lambda: expire(primary, field="b") == [1], 60, "fields can expire without the replica")
+
+
+@pytest.mark.against("redis-7.2")
+@pytest.mark.parametrize("storage", [{}, {"value_compression": "yes", "value_compression_stress": "yes"}], ids=["plain", "compressed"])
+def test_such_a_replica_is_refused_while_fields_expire(options, storage):
+    primary = primary_with_hash(options, **storage)
+    with Proxy(primary.port) as proxy:
+        replica = replica_of(options.reference, proxy)
+        wait_until_caught_up(primary, replica)
+        proxy.refuse()
+        eventually(lambda: expire(primary) == [1])
+        proxy.accept()
+        wait_for_refusal(replica)
+        equal(replica.call("HLEN", "hash"), 2, "it keeps its data")
+        # Redis would drop this whole transaction, so the replica must not continue from the backlog.
+        primary.client().pipeline([("MULTI",), ("SET", "key", 1), ("HPERSIST", "hash", "FIELDS", 1, "a"), ("EXEC",)])
+        wait_until_caught_up(primary, replica)
+    equal((replica.call("GET", "key"), primary.info("stats")["sync_full"]), (b"1", "2"))
+
+
+@pytest.mark.against("redis-7.4")
+def test_a_replica_whose_port_is_closed_counts_as_unable(options):
+    primary = primary_with_hash(options, expires=True)
+    wait_for_refusal(replica_of(options.reference, primary, replica_announce_port=free_port()))
+
+
+@pytest.mark.against("redis-7.2")
+@pytest.mark.parametrize("delay_s", [0, 3600], ids=["online", "waiting"])
+def test_such_a_replica_of_a_replica_is_disconnected(options, delay_s):
+    primary = primary_with_hash(options)
+    between = replica_of(options.server, primary)
+    wait_until_caught_up(primary, between)
+    between.call("CONFIG", "SET", "repl-diskless-sync-delay", delay_s)
+    behind = replica_of(options.reference, between)
+    eventually(lambda: between.info("replication")["connected_slaves"] == "1" and (delay_s or link_is_up(behind)))
+    equal(expire(primary), [1])
+    wait_until_caught_up(primary, between)
+    between.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    wait_for_refusal(behind)
+    equal(behind.info("stats")["unexpected_error_replies"], "0")
+    assert "RDB format version" not in behind.log()
+
+
+@pytest.mark.against("redis-7.2")
+def test_a_shard_with_such_a_replica_keeps_its_failover(options):
+    cluster = Shards(options.server)
+    replica = cluster.add_replica(cluster.target, options.reference)
+    cluster.source.call("HSET", "b", "a", 1)
+    equal(expire(cluster.source, "b"), [1])
+    cluster.begin_move()
+    state, message = ended_migration(cluster.source)
+    equal(state, "failed")
+    contains(message + cluster.target.log(), f"replica {replica.address} is connected")
+    equal(cluster.source.call("HPERSIST", "b", "FIELDS", 1, "a"), [1])
+    cluster.move()
+    assert isinstance(expire(cluster.target, "b"), Error)
+    wait_until_caught_up(cluster.target, replica)
+    replica.call("CLUSTER", "FAILOVER")
+    eventually(lambda: replica.client()("HGET", "b", "a") == b"1", 60, "the replica serves")
+
+
+@pytest.mark.against("redis-7.2")
+def test_a_restore_stops_before_it_deletes_the_data_of_such_a_shard(options):
+    path = os.path.join(temporary_directory(), "backup")
+    source = primary_with_hash(options, expires=True)
+    source.call("HSET", "h", "a", 1)  # smaller, and without an expiry
+    tool(options.server, "backup", path, "--address", source.address)
+    target = primary_with_hash(options)
+    wait_until_caught_up(target, replica_of(options.reference, target))
+    tool(options.server, "restore", path, "--overwrite", "--address", target.address, exit_code=1, says="is connected")
+    equal(target.call("HLEN", "hash"), 2)
+
+
+def test_a_tool_is_not_refused_and_refuses_nothing(options):
+    primary = primary_with_hash(options, expires=True)
+    with primary.client() as reader:
+        reader.send("SYNC")
+        eventually(lambda: "state=online" in primary.info("replication").get("slave0", ""))
+        equal(expire(primary, field="b"), [1])
+    directory = temporary_directory()
+    run(["redis-cli", "-p", primary.port, "--rdb", f"{directory}/dump.rdb"])
+    equal(Server(options.server, directory=directory).start().call("HPEXPIRETIME", "hash", "FIELDS", 2, "a", "b"), [FAR_MS] * 2)
