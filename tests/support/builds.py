@@ -7,7 +7,7 @@ import os
 from .process import run
 from .scenario import ROOT, Skip
 
-RELEASES = {"0.2.0": "40f79c9e", "0.3.0": "c98852b2", "0.4.0": "9c8a595b"}
+LAST_RELEASE, LAST_RELEASE_COMMIT = "0.5.0", "2026838d"
 NO_OPTIMISATION = "-DCMAKE_CXX_FLAGS_RELEASE=-O0"  # halves the time of a build
 LOW_PRIORITY = ["nice", "-n", "19"]  # so that a compiler does not stall the servers of other tests
 
@@ -26,20 +26,17 @@ def build(preset, *programs, source=ROOT, definitions=()):
     folder = os.path.join(source, "build", preset)
     with _one_at_a_time():
         run(["cmake", "-S", source, "--preset", preset, "-DTESSERA_WERROR=OFF", "-Wno-dev", *definitions])
-        jobs = int(run([f"{ROOT}/conf/jobs", 1600]))  # earlier releases do not limit their jobs
-        command = ["cmake", "--build", folder, "-j", jobs, "--target", *map(os.path.basename, programs)]
+        command = ["cmake", "--build", folder, "--target", *map(os.path.basename, programs)]
         run([*LOW_PRIORITY, f"{ROOT}/conf/with-jemalloc", *command], timeout_s=7200)
     return os.path.join(folder, programs[0])
 
 
-def build_release(version):
-    """Only the last release is optimised."""
-    commit = RELEASES[version]
+def build_last_release():
+    commit = LAST_RELEASE_COMMIT
     source = os.path.join(ROOT, "build", commit)
     if not os.path.exists(os.path.join(source, "CMakeLists.txt")):
         if run(["git", "-C", ROOT, "cat-file", "-t", commit], check=False).strip() != "commit":
             raise Skip(f"the Git history lacks the commit {commit}")
         run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, source])
         run(["git", "-C", source, "checkout", "--quiet", commit])
-    optimisation = [] if version == list(RELEASES)[-1] else [NO_OPTIMISATION]
-    return build("quick", "server/tessera-server", source=source, definitions=optimisation)
+    return build("quick", "server/tessera-server", source=source)

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from support import namespaces
-from support.builds import build_release
+from support.builds import build_last_release
 from support.cluster import info_of, node_id, nodes_seen_by
 from support.process import Server, run
 from support.resp import ReplyError
@@ -17,7 +17,7 @@ from support.slots import SLOTS
 from support.wait import eventually
 from support.zones import add_nodes, assert_nothing_is_lost, fail_over_and_regain, fill_and_write, kill_zone, wait_for_failover, zone_of
 
-# `pairs` is the most pairs of nodes that are stopped. `previous` is a server of 0.4.0, or is built from Git.
+# `pairs` is the most pairs of nodes that are stopped. `previous` is a server of the last release, or is built from Git.
 SETTINGS = {"pairs": 1, "previous": None}
 
 NOT_YET = (OSError, ReplyError)
@@ -202,7 +202,7 @@ def test_a_primary_serves_although_a_firewall_drops_its_connections(options):
 @pytest.mark.heavy("memory")
 @pytest.mark.parametrize("shards", [3, 4])
 def test_a_zone_dies_halfway_through_an_upgrade(options, shards):
-    cluster = in_three_zones(options.previous or build_release("0.4.0"), shards, target_sync_replicas=-1, min_sync_replicas=0)
+    cluster = in_three_zones(options.previous or build_last_release(), shards, target_sync_replicas=-1, min_sync_replicas=0)
     writer = fill_and_write(cluster)
     for number, server in enumerate(cluster.servers, 1):
         equal(server.terminate(), 0)

@@ -4,24 +4,14 @@ from collections import Counter
 
 import pytest
 
-from support.builds import build_release
 from support.cluster_tool import report
 from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.wait import eventually
-from support.zones import (
-    ZONES,
-    add_nodes,
-    assert_nothing_is_lost,
-    fail_over_and_regain,
-    fill_and_write,
-    kill_zone,
-    wait_for_failover,
-    zone_of,
-)
+from support.zones import ZONES, add_nodes, fail_over_and_regain, fill_and_write, kill_zone, wait_for_failover
 
-# `growths` has the zone that is lost during each growth by one shard. `previous` is a server of 0.3.0, or is built from Git.
-SETTINGS = {"shards": 4, "growths": "a", "node_timeout_ms": 2000, "previous": None}
+# `growths` has the zone that is lost during each growth by one shard.
+SETTINGS = {"shards": 4, "growths": "a", "node_timeout_ms": 2000}
 
 
 @pytest.mark.extended
@@ -46,33 +36,6 @@ def test_loses_each_zone_and_no_write(options):
         assert len(sizes) < shards or min(sizes) < 0.98 * max(sizes), "the growth ended before the zone was lost"
         fail_over_and_regain(cluster, writer, lost)
         equal(len(cluster.primaries()), shards)
-    writer.end()
-
-
-@pytest.mark.heavy("memory")
-@pytest.mark.long_form(2)
-def test_a_rolling_upgrade_spreads_the_voters(options):
-    cluster = ShapedCluster(
-        options.previous or build_release("0.3.0"), 4, 1, target_sync_replicas=-1, min_sync_replicas=0, cluster_node_timeout=2000
-    )
-    add_nodes(cluster, 8)
-    cluster.wait_for("done")
-    writer = fill_and_write(cluster)
-
-    def spread():
-        return [b"cluster_voters:spread" in server.call("CLUSTER", "INFO") for server in cluster.servers]
-
-    for server in cluster.servers:
-        assert not any(spread()), "the voters are spread although a node does not know that rule"
-        equal(server.terminate(), 0)
-        server.binary = options.server
-        server.start()
-        cluster.wait_for("done")
-        assert_nothing_is_lost(cluster, writer)
-    eventually(lambda: all(spread()), 60, "the voters are spread")
-    # This zone has half of the primaries, so the others could not elect by the old rule.
-    [(zone, _)] = Counter(map(zone_of, cluster.primaries())).most_common(1)
-    fail_over_and_regain(cluster, writer, kill_zone(cluster, zone))
     writer.end()
 
 

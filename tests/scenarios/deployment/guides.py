@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from support.all_types import commands_of_every_type, differences, fill_all
-from support.builds import build_release
+from support.builds import LAST_RELEASE, build_last_release
 from support.cluster import parse_nodes
 from support.cluster_guide import DOCKER_OF_PROCESSES, ClusterGuide
 from support.dataset import Held, read_all, read_database
@@ -22,7 +22,7 @@ from support.scenario import ROOT, contains, equal
 from support.slots import key_slot
 from support.wait import eventually
 
-SETTINGS = {"previous": None}  # the server of 0.4.0; without one, it is built from Git
+SETTINGS = {"previous": None}  # the server of the last release; without one, it is built from Git
 PASSWORD = "password-of-the-guide"
 LIBRARY = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
 
@@ -158,15 +158,15 @@ def test_the_cluster_guide_with_processes(options):
 def test_upgrade_a_cluster(options):
     back_up, restart, check = recipe("upgrading", "Upgrade a cluster")
     previous = temporary_directory()
-    os.symlink(options.previous or build_release("0.4.0"), os.path.join(previous, "tessera-server"))
+    os.symlink(options.previous or build_last_release(), os.path.join(previous, "tessera-server"))
     with workplace(options) as (root, path):
         cluster = ThreeMachines(root, f"{previous}:{path}")
         equal(cluster.on("A", cluster.write), "OK\n")
-        equal(cluster.on("A", check).count("Tessera 0.4.0"), 6)
+        equal(cluster.on("A", check).count(f"Tessera {LAST_RELEASE}"), 6)
         cluster.variables["PATH"] = path
         cluster.on("A", back_up)
         cluster.on_all(restart)
-        assert "Tessera 0.4.0" not in cluster.on("A", check)
+        assert f"Tessera {LAST_RELEASE}" not in cluster.on("A", check)
         contains(cluster.on("A", recipe("getting-started", "Kill a primary")[1]), "Ada\nBob\nCleo\n")
 
 

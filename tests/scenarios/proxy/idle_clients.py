@@ -2,14 +2,11 @@
 
 import pytest
 
-from support.builds import build_release
 from support.halted import Halted, execute, wait_for_field
 from support.in_sync import held_back
 from support.proxy_port import KEYS, ProxiedShards, connect, next_message
 from support.scenario import contains, equal
 from support.wait import eventually
-
-SETTINGS = {"previous": None}  # the server of an earlier release; without one, it is built from Git
 
 
 def client_bytes(server):
@@ -96,20 +93,3 @@ def test_a_transaction_keeps_the_sessions_that_hold_its_locks(options):
     outlast_idle_sessions(halted.servers[2], [first])
     wait_for_field(first, "proxy_open_transactions", 1)
     equal((halted.go_on(), halted.client("MGET", *halted.keys)), (b"OK", [b"1"] * 3))
-
-
-@pytest.mark.heavy("memory")
-@pytest.mark.long_form(1)
-def test_a_session_that_has_written_to_an_older_node_stays(options):
-    cluster = ProxiedShards(options.server, appendonly="no", node_timeout_ms=120_000)
-    owner, key = cluster.target, KEYS[1]
-    owner.terminate()
-    owner.binary = options.previous or build_release("0.3.0")
-    owner.start()
-    replica = cluster.add_replica(owner)
-    writer = connect(cluster.third)
-    with held_back(replica):
-        writer.ok("SET", key, 1)
-        reader, *_ = outlast_idle_sessions(cluster.third, [owner])
-        equal((writer("WAIT", 1, 50), reader("GET", key)), (0, b"1"))
-    equal(writer("WAIT", 1, 0), 1)
