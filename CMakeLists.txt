@@ -6,7 +6,7 @@ set(clang_runtimes /usr/lib/llvm-19/lib/clang/19/lib/linux)  # the sanitizers ar
 if(TESSERA_PREFER_CLANG AND NOT CMAKE_CXX_COMPILER AND "$ENV{CXX}" STREQUAL "" AND (NOT TESSERA_SANITIZE OR EXISTS ${clang_runtimes}))
   find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++ g++ clang++)
 endif()
-project(tessera VERSION 0.5.0 LANGUAGES CXX)
+project(tessera VERSION 0.6.0 LANGUAGES CXX)
 
 set(TESSERA_VERSION "" CACHE STRING "The version of the server and the package, such as 1.2.3 or 1.2.3-rc1; empty for the project's")
 if(TESSERA_VERSION STREQUAL "")

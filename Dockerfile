@@ -4,7 +4,7 @@
 #
 # --build-arg PACKAGE=FILE takes a Debian package that is built already from the build context instead of compiling.
 
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 
 FROM debian:bookworm-slim AS build
 ARG PACKAGE=

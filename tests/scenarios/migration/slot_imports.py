@@ -123,19 +123,19 @@ def test_replica_and_aof_get_an_import_from_redis(options):
     check_copies_of_import(options, redis, redis=True)
 
 
-@pytest.mark.parametrize("guide", ["users", "upgrading"], ids=["category", "long_rule"])
-def test_the_node_user_of_the_manual_moves_slots(options, guide):
-    check_node_user_moves_slots(options, options.server, guide)
+@pytest.mark.parametrize("rule", ["+@node", "+psync"], ids=["category", "long_rule"])
+def test_the_node_user_of_the_manual_moves_slots(options, rule):
+    check_node_user_moves_slots(options, options.server, rule)
 
 
 @pytest.mark.against("valkey")
 def test_the_node_user_of_the_manual_moves_slots_to_and_from_valkey(options):
-    check_node_user_moves_slots(options, options.reference, "upgrading")
+    check_node_user_moves_slots(options, options.reference, "+psync")
 
 
-def check_node_user_moves_slots(options, other, guide):
-    with open(os.path.join(ROOT, f"docs/guides/{guide}.md")) as page:
-        rules = re.search(r"^ *user node (.*)$", page.read(), re.M)[1].split()
+def check_node_user_moves_slots(options, other, with_rule):
+    with open(os.path.join(ROOT, "docs/guides/users.md")) as page:
+        rules = next(line.split() for line in re.findall(r"^ *user node (.*)$", page.read(), re.M) if with_rule in line)
     password = next(rule[1:] for rule in rules if rule.startswith(">"))
     shards = Shards(options.server, target=other, cluster_databases=2)
     for server in shards.servers:
