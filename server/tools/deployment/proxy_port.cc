@@ -26,12 +26,6 @@ void UseSharedPort(const Connection& given, const DataPortOffer& offer, Connecto
   if (!SharesLoopback(given, offer)) connector.gateway = given.address();
 }
 
-// For a release that makes no offer.
-std::optional<Address> ConfiguredDataPort(Connection& given, bool tls) {
-  const Reply port = given.Call({"CONFIG", "GET", tls ? "tls-port" : "port"});
-  return port.elements.size() == 2 ? Address::Parse(given.address().host + ":" + port.elements[1].text) : std::nullopt;
-}
-
 }  // namespace
 
 std::optional<DataPortOffer> RequestDataPort(Connection& proxy_port, uint16_t wanted) {
@@ -52,8 +46,7 @@ Error LookBehindProxyPort(Connector& connector, const Location& location) {
     UseSharedPort(given, *offer, connector);
     return {};
   }
-  const std::optional<Address> node =
-      offer ? Address{given.address().host, offer->port} : ConfiguredDataPort(given, connector.options.tls);
+  const auto node = offer ? std::optional(Address{given.address().host, offer->port}) : std::nullopt;
   // Behind a load balancer, that port may lead to another server.
   if (node && status::Fields::OfInfo(Connection(connector, *node).Call({"INFO", "server"}).text).Text("run_id") ==
                   info.Text("run_id")) {

@@ -22,7 +22,7 @@ Error TransactionPause::Begin(const Nodes& nodes) {
     shards.emplace_back(shard_ids_[id], id);
   }
   Pause pause(kind_);
-  // The request to a busy node stays open. That also works with nodes that do not know PAUSE WITHIN.
+  // The request to a busy node stays open, and so keeps its place in that node's queue.
   bool is_busy = false;
   for (Pause::Step step = pause.Begin(shards); step.verb != Pause::Step::Verb::kProceed;
        step = pause.Advance(is_busy ? Pause::Result::kBusy : Pause::Result::kPaused)) {

@@ -291,7 +291,7 @@ std::unique_ptr<ModuleValue> Series::Load(ModulePayload& payload, int version) {
     if (!(has_chunks ? LoadChunk : LoadSample)(payload, series->samples_)) return nullptr;
   if (!has_chunks && series->rules.empty()) series->source = "";
 
-  // The states of older versions vary, so they were skipped.
+  // The states of older versions of RedisTimeSeries vary, so they were skipped.
   for (Rule& rule : series->rules)
     if (rule.open_start && version < 9) series->Reopen(rule);
   series->ApplyRetention();
