@@ -12,7 +12,7 @@ foreach(library IN LISTS libraries)
   string(REPLACE + ";" layers ${library})
   list(TRANSFORM layers APPEND /*.cc OUTPUT_VARIABLE patterns)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${patterns})
-  list(FILTER sources EXCLUDE REGEX "/scripting/lua[a-z0-9]*/")  # engines.cmake compiles these
+  list(FILTER sources EXCLUDE REGEX "/scripting/lua/")  # lua.cmake compiles these
   list(FILTER sources EXCLUDE REGEX "/server/search/engine/")  # search.cmake compiles these
   foreach(inner IN ITEMS memory/tiering cluster/shards)  # these are layers above the folders that hold them
     if(NOT inner IN_LIST layers)
@@ -50,7 +50,7 @@ include(status/page.cmake)
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})
 target_link_libraries(server_records PUBLIC spdlog::spdlog Threads::Threads backtrace ${IBERTY_LIBRARY})
 target_link_libraries(server_net PUBLIC Threads::Threads OpenSSL::SSL)
-include(scripting/engines.cmake)
+include(scripting/lua.cmake)
 target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${TESSERA_VERSION}")
 
 # All layers, and the code that builds a server from them.
@@ -94,7 +94,7 @@ list(SUBLIST ascending 0 ${index} lower_libraries)
 list(SUBLIST ascending ${index} -1 upper_libraries)
 set_property(TARGET ${upper_libraries} APPEND PROPERTY COMPILE_OPTIONS ${cheaper_sanitizing})  # tests/sanitizers.cmake
 target_compile_options(server_tools PRIVATE ${cheaper_sanitizing})
-share_precompiled_headers("${lower_libraries};scripting_lua51;scripting_luajit;server_search_engine")
+share_precompiled_headers("${lower_libraries};scripting_lua;server_search_engine")
 share_precompiled_headers("${upper_libraries}" ${upper_headers})
 
 add_executable(tessera-server main.cc)

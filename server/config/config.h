@@ -24,7 +24,6 @@ enum class LogLevel : uint8_t { kDebug, kVerbose, kNotice, kWarning, kNothing };
 enum class LogFormat : uint8_t { kLegacy, kLogfmt, kJson };
 enum class LogTimestamp : uint8_t { kLegacy, kIso8601, kMilliseconds };
 enum class PropagationErrors : uint8_t { kIgnore, kPanic, kPanicOnReplicas };
-enum class LuaEngine : uint8_t { kLua, kLuaJit };
 enum class Supervised : uint8_t { kNo, kAuto, kSystemd, kUpstart };
 enum class MaxmemoryPolicy : uint8_t {
   kVolatileLru,
@@ -251,8 +250,7 @@ struct Config {
   bool latency_tracking;
   std::vector<double> latency_tracking_info_percentiles;
   int64_t busy_reply_threshold;  // milliseconds; 0: clients just wait
-  LuaEngine lua_engine;
-  int64_t maxmemory_scripts;  // bytes; negative: per cent of maxmemory
+  int64_t maxmemory_scripts;     // bytes; negative: per cent of maxmemory
 
   // Snapshots
   std::vector<SavePoint> save;
@@ -348,7 +346,7 @@ struct Config {
   int64_t cluster_announce_client_tls_port;
   EndpointType cluster_preferred_endpoint_type;
   std::string cluster_hash_prefixes;  // Keyspace::hash_prefixes has those in effect
-  std::string cluster_seeds;  // words host[:port[@bus-port]]
+  std::string cluster_seeds;          // words host[:port[@bus-port]]
   ClusterVoters cluster_voters;
   int64_t cluster_shards;  // 0: no shape is declared
   int64_t cluster_replicas_per_shard;

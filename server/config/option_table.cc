@@ -30,7 +30,7 @@ constexpr Choice kLogLevelChoices[] = {{"debug", V(LogLevel::kDebug)},
                                        {"nothing", V(LogLevel::kNothing)}};
 constexpr Choice kLogFormatChoices[] = {
     {"legacy", V(LogFormat::kLegacy)}, {"logfmt", V(LogFormat::kLogfmt)}, {"json", V(LogFormat::kJson)}};
-constexpr Choice kLuaEngineChoices[] = {{"lua", V(LuaEngine::kLua)}, {"luajit", V(LuaEngine::kLuaJit)}};
+constexpr Choice kLuaEngineChoices[] = {{"lua", 0}, {"luajit", 1}};
 constexpr Choice kMaxmemoryPolicyChoices[] = {{"volatile-lru", V(MaxmemoryPolicy::kVolatileLru)},
                                               {"volatile-lfu", V(MaxmemoryPolicy::kVolatileLfu)},
                                               {"volatile-random", V(MaxmemoryPolicy::kVolatileRandom)},
@@ -63,7 +63,8 @@ constexpr Choice kEndpointChoices[] = {{"ip", V(EndpointType::kIp)},
 constexpr Choice kPipelineOrderChoices[] = {
     {"keys", V(PipelineOrder::kKeys)}, {"hand-offs", V(PipelineOrder::kHandOffs)}, {"all", V(PipelineOrder::kAll)}};
 constexpr Choice kNoFailoverChoices[] = {{"if-empty", V(NoFailover::kIfEmpty)}};
-constexpr Choice kVoterChoices[] = {{"auto", V(ClusterVoters::kAuto)}, {"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
+constexpr Choice kVoterChoices[] = {
+    {"auto", V(ClusterVoters::kAuto)}, {"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
 constexpr Choice kPropagationErrorChoices[] = {{"ignore", V(PropagationErrors::kIgnore)},
                                                {"panic", V(PropagationErrors::kPanic)},
                                                {"panic-on-replicas", V(PropagationErrors::kPanicOnReplicas)}};
@@ -450,10 +451,11 @@ constexpr Option kOptions[] = {
         .Described("Percentiles shown by INFO latencystats."),
     Int<&Config::busy_reply_threshold>("busy-reply-threshold", "5000", 0, kLongMax, 0, "lua-time-limit")
         .Described("Milliseconds that a script may run before other clients receive BUSY. With 0, they keep waiting."),
-    Enum<&Config::lua_engine>("lua-engine", "lua", kLuaEngineChoices)
+    // Stored settings may name it. It is uniform because 0.5.0 has it in the digest of options, at this position.
+    Enum<kIgnored>("lua-engine", "lua", kLuaEngineChoices)
         .With(kUniform)
-        .Described("The interpreter for scripts and functions. lua is Lua 5.1, as in Redis; code that only LuaJIT "
-                   "compiles still runs in LuaJIT. luajit runs everything in LuaJIT."),
+        .Described("The interpreter for scripts and functions.")
+        .IgnoredBecause("all code runs in Lua 5.1, as in Redis"),
     Number<&Config::maxmemory_scripts>(Kind::kMemoryOrPercent, "maxmemory-scripts", "0", -100, kLongMax, kListedIfSet)
         .Described("Size of the cached scripts above which EVAL evicts its least recently used ones, in bytes or as a "
                    "percentage of maxmemory. 0 means no limit."),

@@ -8,7 +8,7 @@
 
 #include <functional>
 
-#include "server/scripting/engine.h"
+#include "server/scripting/function.h"
 
 namespace tessera {
 

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/scripting/engine.h"
+#include "server/scripting/function.h"
 #include "server/values/name_table.h"
 
 namespace tessera {

@@ -13,6 +13,7 @@
 #include "protocol/split_args.h"
 #include "server/execution/context.h"
 #include "server/records/log.h"
+#include "server/scripting/lua/interpreter.h"
 #include "server/scripting/shebang.h"
 #include "server/store/keyspace.h"
 
@@ -50,7 +51,7 @@ std::string NameOf(std::string_view code, std::string* error) {
   return std::string(name);
 }
 
-// What a library is known by, also one that no engine takes.
+// What a library is known by, also one that does not compile.
 std::string KeyOf(std::string_view code) {
   std::string error, name = NameOf(code, &error);
   return name.empty() ? std::string(code.substr(0, code.find('\n'))) : name;
@@ -58,12 +59,10 @@ std::string KeyOf(std::string_view code) {
 
 }  // namespace
 
-FunctionLibraries::FunctionLibraries(store::Keyspace& keyspace, const config::Config& config, RunningScript& running)
+FunctionLibraries::FunctionLibraries(store::Keyspace& keyspace, RunningScript& running)
     : keyspace_(keyspace),
-      config_(config),
       running_(running),
-      engines_(scripting::Purpose::kFunctions, running),
-      choice_(config.lua_engine) {}
+      interpreter_(std::make_shared<scripting::Interpreter>(scripting::Purpose::kFunctions, running)) {}
 
 FunctionLibraries::~FunctionLibraries() = default;
 
@@ -76,17 +75,16 @@ void FunctionLibraries::Release(FunctionLibrary& library) {
 std::string FunctionLibraries::Compile(std::string_view code, FunctionLibrary* library) {
   std::string error;
   if (NameOf(code, &error).empty()) return error;
-  error = engines_.Try(choice_, [&](scripting::Engine& engine) {
-    std::string reason;
-    library->chunk = engine.Compile(code.substr(code.find('\n')), &reason);
-    if (!library->chunk) return "ERR Error compiling function: " + reason;
+  library->chunk = interpreter_->Compile(code.substr(code.find('\n')), &error);
+  if (!library->chunk) return "ERR Error compiling function: " + error;
+  {
     const RunningScript::Loading loading(running_);
-    reason = engine.LoadLibrary(library->chunk.reference, &library->functions);
-    if (reason.empty()) return reason;
+    error = interpreter_->LoadLibrary(library->chunk.reference, &library->functions);
+  }
+  if (!error.empty()) {
     Release(*library);
-    return "ERR Error registering functions: " + reason;
-  });
-  if (!error.empty()) return error;
+    return "ERR Error registering functions: " + error;
+  }
   std::set<std::string_view> names;
   for (const scripting::RegisteredFunction& function : library->functions) {
     if (!IsName(function.name)) {
@@ -142,8 +140,7 @@ void FunctionLibraries::Remove(Libraries::iterator place) {
 }
 
 void FunctionLibraries::Follow() {
-  if (seen_changes_ == keyspace_.functions().changes() && choice_ == config_.lua_engine) return;
-  choice_ = config_.lua_engine;
+  if (seen_changes_ == keyspace_.functions().changes()) return;
   for (auto& [name, library] : libraries_) Release(library);
   libraries_.clear();
   uncompiled_.clear();
@@ -279,6 +276,8 @@ size_t FunctionLibraries::function_count() {
   CompileAll();
   return index_.size();
 }
+
+size_t FunctionLibraries::memory() const { return interpreter_->memory(); }
 
 size_t FunctionLibraries::code_bytes() {
   Follow();

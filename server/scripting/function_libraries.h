@@ -6,12 +6,13 @@
 #include <cstdint>
 #include <list>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "server/scripting/engines.h"
+#include "server/scripting/function.h"
 #include "server/scripting/function_index.h"
 #include "server/scripting/running_script.h"
 
@@ -30,7 +31,7 @@ struct FunctionLibrary {
 
 class FunctionLibraries {
  public:
-  FunctionLibraries(store::Keyspace& keyspace, const config::Config& config, RunningScript& running);
+  FunctionLibraries(store::Keyspace& keyspace, RunningScript& running);
   ~FunctionLibraries();
 
   // FUNCTION LOAD: its name, or empty and why not. The dataset has it afterwards.
@@ -68,7 +69,7 @@ class FunctionLibraries {
   const std::map<std::string, FunctionLibrary, std::less<>>& all();
   size_t function_count();
   size_t code_bytes();
-  size_t memory() const { return engines_.memory(); }
+  size_t memory() const;
 
  private:
   using Libraries = std::map<std::string, FunctionLibrary, std::less<>>;
@@ -81,17 +82,14 @@ class FunctionLibraries {
   void Install(FunctionLibrary library, std::string_view code);
   void Remove(Libraries::iterator place);
   void Release(FunctionLibrary& library);
-  // Rebuilds `libraries_` if other code has changed the dataset's libraries, or lua-engine has changed.
-  // Compiles nothing.
+  // Rebuilds `libraries_` if other code has changed the dataset's libraries. Compiles nothing.
   void Follow();
   // Follows, and compiles what is not compiled yet.
   void CompileAll();
 
   store::Keyspace& keyspace_;
-  const config::Config& config_;
   RunningScript& running_;
-  scripting::Engines engines_;
-  config::LuaEngine choice_;  // lua-engine when the libraries were compiled
+  const std::shared_ptr<scripting::Interpreter> interpreter_;
   Libraries libraries_;
   std::set<std::string> uncompiled_;  // names of libraries
   FunctionIndex index_;

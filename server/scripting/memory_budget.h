@@ -1,7 +1,7 @@
-// Decides when an engine must collect garbage, and when a script has run out of memory.
+// Decides when an interpreter must collect garbage, and when a script has run out of memory.
 //
-// Neither interpreter can collect garbage inside an allocation. An allocation may therefore exceed the limit. The
-// engine then collects before the next instruction, and fails the script only if the live data exceeds the limit.
+// Lua cannot collect garbage inside an allocation. An allocation may therefore exceed the limit. The
+// interpreter then collects before the next instruction, and fails the script only if the live data exceeds the limit.
 // Allocations are refused at twice the limit: that leaves room for any step that would fit without the garbage.
 #pragma once
 
@@ -18,17 +18,17 @@ class MemoryBudget {
   static constexpr size_t kBlockMax = size_t{512} << 20;
 
   struct Server {
-    size_t maxmemory = 0;      // 0: no limit
-    size_t usable = 0;         // the container's limit or the machine's memory; 0: unknown
-    size_t data = 0;           // used memory without the engines
-    size_t other_engines = 0;  // their memory
+    size_t maxmemory = 0;           // 0: no limit
+    size_t usable = 0;              // the container's limit or the machine's memory; 0: unknown
+    size_t data = 0;                // used memory without the interpreters
+    size_t other_interpreters = 0;  // their memory
   };
   static size_t LimitFor(const Server& server) {
     const size_t wanted = server.maxmemory == 0 ? kLimitMax : std::clamp(server.maxmemory, kLimitMin, kLimitMax);
     if (server.usable == 0) return wanted;
     // Functions keep memory between calls, so leave room for the data to grow to maxmemory.
     const size_t data = std::max(server.data, std::min(server.maxmemory, server.usable / 5 * 4));
-    const size_t free = server.usable - std::min(server.usable, data + server.other_engines);
+    const size_t free = server.usable - std::min(server.usable, data + server.other_interpreters);
     // Twice the limit must fit. Small scripts must run even on a full server.
     return std::min(wanted, std::max(free / 5 * 2, server.usable / 32));
   }

@@ -20,6 +20,7 @@
 #include "server/memory/memory_meter.h"
 #include "server/records/log.h"
 #include "server/rows/command_table.h"
+#include "server/scripting/lua/interpreter.h"
 #include "server/scripting/memory_budget.h"
 #include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
@@ -79,7 +80,7 @@ void RunningScript::Run(CommandContext& ctx, const Order& order) {
 
 // The script may leave the cache while it is suspended.
 [[gnu::noinline]] void RunningScript::ExecuteOnTrial(CommandContext& ctx, Order order) {
-  const std::shared_ptr<scripting::Engine> engine = order.function.engine->shared_from_this();
+  const std::shared_ptr<scripting::Interpreter> interpreter = order.function.interpreter->shared_from_this();
   const std::string name(order.name);
   order.name = name;
   Execute(ctx, order);
@@ -132,7 +133,7 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
   redirection_.clear();
   trial_ = ctx.trial != nullptr ? ctx.trial->script() : nullptr;
   if (trial_ != nullptr) time_us_ = trial_->time_us();
-  engine_ = order.function.engine;
+  interpreter_ = order.function.interpreter;
   purpose_ = order.purpose;
   name_ = order.name;
   command_ = ctx.argv;
@@ -151,12 +152,13 @@ void RunningScript::Execute(CommandContext& ctx, const Order& order) {
 
   // The effects have been propagated, command by command.
   ctx.PropagateNothing();
-  using Outcome = scripting::Engine::Outcome;
+  using Outcome = scripting::Interpreter::Outcome;
   using Failure = CommandContext::Failure;
   const ExecutionUnit::Listeners everyone(services_.unit);
-  const scripting::Engine::Call call = {order.function.reference, order.name,      rest.first(keys),
-                                        rest.subspan(keys),       order.debugging, /*may_suspend=*/trial_ != nullptr};
-  switch (engine_->Run(call, ctx.reply)) {
+  const scripting::Interpreter::Call call = {order.function.reference, order.name,
+                                             rest.first(keys),         rest.subspan(keys),
+                                             order.debugging,          /*may_suspend=*/trial_ != nullptr};
+  switch (interpreter_->Run(call, ctx.reply)) {
     case Outcome::kDone:
       ctx.failure = Failure::kByReply;  // it may hold errors
       break;
@@ -187,7 +189,7 @@ void RunningScript::WhileSuspended(const std::function<void()>& wait) {
   ScriptState own = std::exchange(current, {});
   const int db = session_.db;
   suspended_.push_back(&own);
-  own.engine_->WhileSuspended(wait);
+  own.interpreter_->WhileSuspended(wait);
   std::erase(suspended_, &own);
   assert(!active());
   current = own;
@@ -234,12 +236,12 @@ void RunningScript::Call(std::span<const std::string_view> argv, protocol::Reply
   if (trial_ != nullptr) [[unlikely]] {
     if (row->has(kWrite)) trial_->OnWrite(row->has(kDenyOom) && (flags_ & scripting::kAllowOom) == 0);
     trial_->Call(session_, reply, *row, argv);
-    if (trial_->MustStop()) engine_->LookSoon();
+    if (trial_->MustStop()) interpreter_->LookSoon();
   } else {
     const CommandDraws draws(services_.keyspace, caller_->draws.get());
     services_.dispatcher.CallNested({session_, *caller_, reply}, *row, argv, wall_ms_);
   }
-  if (services_.dispatcher.last_us() - looked_us_ > kLookUs) engine_->LookSoon();
+  if (services_.dispatcher.last_us() - looked_us_ > kLookUs) interpreter_->LookSoon();
 }
 
 std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::string_view> argv) {
@@ -285,7 +287,7 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
 
 std::string RunningScript::Redirect(std::string_view refusal) {
   if (TentativeRun* tentative = services_.unit.tentative_run()) tentative->Cancel(refusal);
-  engine_->LookSoon();
+  interpreter_->LookSoon();
   return redirection_ = refusal;
 }
 
@@ -379,7 +381,7 @@ size_t RunningScript::MemoryLimit(size_t own_bytes) {
   return scripting::MemoryBudget::LimitFor({.maxmemory = services_.config.maxmemory,
                                             .usable = services_.config.memory_limit,
                                             .data = used - std::min(used, heap_bytes()),
-                                            .other_engines = services_.scripts.engine_bytes() - own_bytes});
+                                            .other_interpreters = services_.scripts.interpreter_bytes() - own_bytes});
 }
 
 size_t& RunningScript::heap_bytes() { return services_.memory.script_bytes(); }

@@ -17,8 +17,8 @@
 #include "server/execution/trial.h"
 #include "server/rows/command.h"
 #include "server/rows/command_table.h"
-#include "server/scripting/engine.h"
 #include "server/scripting/flags.h"
+#include "server/scripting/function.h"
 #include "server/scripting/script_host.h"
 
 namespace tessera {
@@ -29,7 +29,7 @@ struct CommandContext;
 struct ScriptState {
   Session* caller_ = nullptr;
   Trial::Script* trial_ = nullptr;
-  scripting::Engine* engine_ = nullptr;
+  scripting::Interpreter* interpreter_ = nullptr;
   scripting::Purpose purpose_ = scripting::Purpose::kScripts;
   std::string_view name_;
   std::span<const std::string_view> command_;

@@ -26,9 +26,9 @@ class ScriptHost {
   virtual void SetAudience(bool file, bool replicas) = 0;
   // Called every few microseconds while a script runs. A text ends the script, which cannot catch it.
   virtual std::string_view Interrupt() = 0;
-  // The memory limit of an engine that holds `own_bytes` now.
+  // The memory limit of an interpreter that holds `own_bytes` now.
   virtual size_t MemoryLimit(size_t own_bytes) = 0;
-  // The engines count here what they take from the server's allocator.
+  // The interpreters count here what they take from the server's allocator.
   virtual size_t& heap_bytes() = 0;
   // The generator of math.random. All scripts and functions share it, as in Redis.
   virtual Rand48& random() = 0;

@@ -9,9 +9,11 @@
 #include <utility>
 
 #include "protocol/args.h"
+#include "server/config/config.h"
 #include "server/execution/context.h"
 #include "server/records/stats.h"
 #include "server/scripting/debug_session.h"
+#include "server/scripting/lua/interpreter.h"
 #include "server/scripting/shebang.h"
 
 namespace tessera {
@@ -53,8 +55,8 @@ Scripts::Scripts(Services& services)
     : config_(services.config),
       stats_(services.stats),
       running_(services),
-      engines_(std::in_place, scripting::Purpose::kScripts, running_),
-      functions_(services.keyspace, services.config, running_) {}
+      interpreter_(std::make_shared<scripting::Interpreter>(scripting::Purpose::kScripts, running_)),
+      functions_(services.keyspace, running_) {}
 
 Scripts::~Scripts() = default;
 
@@ -94,16 +96,9 @@ const std::string* Scripts::CodeOf(std::string_view digest) const {
 
 std::string Scripts::Compile(std::string_view code, Script& script) {
   if (std::string error = ReadFlags(&code, &script.flags); !error.empty()) return error;
-  const config::LuaEngine choice = config_.lua_engine;
-  return engines_->Try(choice, [&](scripting::Engine& engine) {
-    std::string error;
-    const scripting::Function function = engine.Compile(code, &error);
-    if (!function) return "ERR Error compiling script (new function): " + error;
-    script.function.Release();
-    script.function = function;
-    script.choice = choice;
-    return std::string();
-  });
+  std::string error;
+  script.function = interpreter_->Compile(code, &error);
+  return script.function ? std::string() : "ERR Error compiling script (new function): " + error;
 }
 
 Scripts::Entry* Scripts::Add(std::string_view code, const std::string& digest, bool by_eval, std::string* error) {
@@ -160,7 +155,7 @@ std::string Scripts::Load(std::string_view code, std::string* error) {
 }
 
 void Scripts::Remember(std::string_view code) {
-  if (running_.active()) return;  // the engine is in use
+  if (running_.active()) return;  // the interpreter is in use
   const std::string digest = DigestOf(code);
   std::string ignored;
   if (const Entry* known = Find(digest); known == nullptr)
@@ -173,8 +168,12 @@ void Scripts::Flush() {
   scripts_.clear();
   recent_.clear();
   code_bytes_ = 0;
-  engines_.emplace(scripting::Purpose::kScripts, running_);
+  interpreter_ = std::make_shared<scripting::Interpreter>(scripting::Purpose::kScripts, running_);
 }
+
+Scripts::Figures Scripts::figures() const { return {scripts_.size(), code_bytes_, interpreter_->memory()}; }
+
+size_t Scripts::interpreter_bytes() const { return interpreter_->memory() + functions_.memory(); }
 
 void Scripts::Eval(CommandContext& ctx, Access access) {
   if (ctx.session.script_debugging == ScriptDebugging::kOff) [[likely]]
@@ -209,9 +208,6 @@ void Scripts::EvalSha(CommandContext& ctx, Access access) {
 
 void Scripts::Run(CommandContext& ctx, Entry& entry, Access access, const scripting::Debugging* debugging) {
   Script& script = entry.second;
-  if (script.choice != config_.lua_engine) [[unlikely]] {
-    if (const std::string error = Compile(script.code, script); !error.empty()) return ctx.reply.Error(error);
-  }
   if (script.by_eval) recent_.splice(recent_.begin(), recent_, script.place);
   running_.Run(ctx, {.purpose = scripting::Purpose::kScripts,
                      .function = script.function,

@@ -1,17 +1,17 @@
-// Scripts by their digest, and the engines they run in. Compiled scripts are kept: those that came by SCRIPT LOAD until
-// SCRIPT FLUSH, of those that came by EVAL the latest. Loop thread.
+// Scripts by their digest, and the interpreter they run in. Compiled scripts are kept: those that came by SCRIPT LOAD
+// until SCRIPT FLUSH, of those that came by EVAL the latest. Loop thread.
 #pragma once
 
 #include <cstddef>
 #include <list>
-#include <optional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 
 #include "server/execution/services.h"
-#include "server/scripting/engines.h"
 #include "server/scripting/flags.h"
+#include "server/scripting/function.h"
 #include "server/scripting/function_libraries.h"
 #include "server/scripting/running_script.h"
 
@@ -49,15 +49,14 @@ class Scripts {
   struct Figures {
     size_t scripts = 0, script_bytes = 0, memory = 0;
   };
-  Figures figures() const { return {scripts_.size(), code_bytes_, engines_->memory()}; }
-  // The memory of all engines, for scripts and for functions.
-  size_t engine_bytes() const { return engines_->memory() + functions_.memory(); }
+  Figures figures() const;
+  // The memory of both interpreters, for scripts and for functions.
+  size_t interpreter_bytes() const;
 
  private:
   struct Script {
     std::string code;
     scripting::Function function;
-    config::LuaEngine choice;  // lua-engine when it was compiled
     uint32_t flags;
     bool by_eval;
     std::list<std::string>::iterator place;  // in recent_, if by_eval
@@ -87,7 +86,7 @@ class Scripts {
   const config::Config& config_;
   Stats& stats_;
   RunningScript running_;
-  std::optional<scripting::Engines> engines_;
+  std::shared_ptr<scripting::Interpreter> interpreter_;
   Cache scripts_;
   std::list<std::string> recent_;  // those of EVAL, the latest first
   size_t code_bytes_ = 0;

@@ -3,7 +3,7 @@
 //
 //   input = kind u8, rest
 // Mostly the rest are calls, four bytes each: a function of the sandbox and three values, which may be results of
-// earlier calls. Every fourth kind takes it as the text of a program. Bit 2 of the kind selects LuaJIT.
+// earlier calls. Every fourth kind takes it as the text of a program.
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -251,11 +251,10 @@ constexpr std::string_view kPrograms[] = {
 
 std::vector<std::string> FuzzCorpus() {
   std::vector<std::string> corpus;
-  for (const char kind : {'\0', '\4'})
-    for (std::string_view program : kPrograms) corpus.push_back(kind + std::string(program));
+  for (std::string_view program : kPrograms) corpus.push_back('\0' + std::string(program));
   std::mt19937 random(1);
   for (int i = 0; i < 60; ++i) {
-    std::string calls(1, i % 3 == 0 ? '\5' : '\1');
+    std::string calls(1, '\1');
     for (int byte = 0; byte < 160; ++byte) calls.push_back(static_cast<char>(random()));
     corpus.push_back(std::move(calls));
   }
@@ -267,8 +266,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (size == 0 || !kQuiet) return 0;
   static CommandFixture server;
   server.options.mutable_config().maxmemory = scripting::MemoryBudget::kLimitMin;  // so much goes to scripts, too
-  server.options.mutable_config().lua_engine =
-      (data[0] & 4) != 0 ? config::LuaEngine::kLuaJit : config::LuaEngine::kLua;
   server("FLUSHALL");
   // No event loop frees these, and they would fill maxmemory.
   while (server.keyspace.FreeStep()) continue;

@@ -1,27 +1,20 @@
-"""What the scenarios for the two Lua engines share."""
+"""What the scenarios for Lua share."""
+
+import contextlib
 
 from .process import Server
 from .resp import Error
 from .scenario import equal
 from .wait import eventually
 
-ENGINES = ("lua", "luajit")
-# Only LuaJIT compiles this statement.
-GOTO = "do goto next ::next:: end "
-# An expression that names the engine it runs in: only Lua 5.1 gives a vararg function the table `arg`.
-ENGINE_NAME = "(pcall(function(...) return #arg end) and 'lua' or 'luajit')"
 
-
-def each_engine(options, **settings):
-    """Yields a fresh server for each engine, and a client of it."""
-    for engine in ENGINES:
-        print(f"  {engine}", flush=True)
-        # The default engine is not named, so that the default is tested too.
-        server = Server(options.server, **settings, lua_engine=None if engine == "lua" else engine).start()
-        with server.client(timeout_s=120) as client:
-            yield server, client
-            equal(client("EVAL", "return 1 + 1", 0), 2, "a script after the test")
-        server.kill()
+@contextlib.contextmanager
+def lua_server(options, **settings):
+    """A fresh server and a client of it. Afterwards, the server must still run a script."""
+    server = Server(options.server, **settings).start()
+    with server.client(timeout_s=120) as client:
+        yield server, client
+        equal(client("EVAL", "return 1 + 1", 0), 2, "a script after the test")
 
 
 def library(name, body, head=""):

@@ -1,24 +1,22 @@
-// The standard functions that run other Lua code or the collector. These versions limit the depth of C calls, refuse
-// bytecode, and do not let a script catch its own termination.
+// The standard functions that run other Lua code or the collector. These versions refuse bytecode, and do not let a
+// script catch its own termination.
 #include <cstring>
 #include <string_view>
 
-#include "server/scripting/lua/dialect.h"
 #include "server/scripting/lua/interpreter.h"
 #include "server/scripting/lua/libraries.h"
+#include "server/scripting/lua/loader.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 // ---- errors
 
 // As in Redis, the script receives the text of a command's error, not the table that carries it.
 int ProtectedCall(lua_State* lua) {
-  Interpreter& self = Interpreter::Of(lua);
-  self.CheckStack(lua);
   if (lua_gettop(lua) == 0) lua_pushboolean(lua, 1);  // Redis's message names a boolean
   const int status = lua_pcall(lua, lua_gettop(lua) - 1, LUA_MULTRET, 0);
-  if (status != 0 && self.ended()) return lua_error(lua);
+  if (status != 0 && Interpreter::Of(lua).ended()) return lua_error(lua);
   lua_pushboolean(lua, status == 0);
   lua_insert(lua, 1);
   if (status != 0 && lua_istable(lua, -1)) {
@@ -39,14 +37,12 @@ int HandleError(lua_State* lua) {
 }
 
 int CallWithHandler(lua_State* lua) {
-  Interpreter& self = Interpreter::Of(lua);
-  self.CheckStack(lua);
   luaL_checkany(lua, 2);
   lua_settop(lua, 2);
   if (lua_isfunction(lua, 2)) lua_pushcclosure(lua, HandleError, 1);
   lua_insert(lua, 1);
   const int status = lua_pcall(lua, 0, LUA_MULTRET, 1);
-  if (status != 0 && self.ended()) return lua_error(lua);
+  if (status != 0 && Interpreter::Of(lua).ended()) return lua_error(lua);
   lua_pushboolean(lua, status == 0);
   lua_replace(lua, 1);
   return lua_gettop(lua);
@@ -62,9 +58,8 @@ int ReturnFailure(lua_State* lua) {
 }
 
 int LoadString(lua_State* lua) {
-  Interpreter::Of(lua).CheckStack(lua);
   const std::string_view code = CheckText(lua, 1);
-  return dialect::LoadText(lua, code, luaL_optstring(lua, 2, code.data())) == 0 ? 1 : ReturnFailure(lua);
+  return LoadText(lua, code, luaL_optstring(lua, 2, code.data())) == 0 ? 1 : ReturnFailure(lua);
 }
 
 // Calls the reader function until the end of the code, and returns all of it.
@@ -103,7 +98,7 @@ int Load(lua_State* lua) {
   lua_pushcfunction(lua, ReadPieces);
   lua_pushvalue(lua, 1);
   if (lua_pcall(lua, 1, 1, 0) != 0) return self.ended() ? lua_error(lua) : ReturnFailure(lua);
-  return dialect::LoadText(lua, CheckText(lua, -1), name) == 0 ? 1 : ReturnFailure(lua);
+  return LoadText(lua, CheckText(lua, -1), name) == 0 ? 1 : ReturnFailure(lua);
 }
 
 // The upvalue is the interpreter's own function.
@@ -134,13 +129,12 @@ const char* WhyNotResumable(lua_State* lua, lua_State* thread) {
 // A memory error in a coroutine that is not running has no handler, and would end the process.
 bool GrowStack(Interpreter& self, lua_State* thread, int slots) {
   const Interpreter::Unlimited unlimited(self);
-  return dialect::GrowStack(thread, slots);
+  return lua_checkstack(thread, slots) != 0;
 }
 
 // Passes the top `arguments` values to the coroutine. Returns the number of its results, or -1 with an error on top.
 int ResumeThread(lua_State* lua, lua_State* thread, int arguments) {
   Interpreter& self = Interpreter::Of(lua);
-  self.CheckStack(lua);
   self.Look(lua);  // every switch restarts the hook's count
   if (const char* const state = WhyNotResumable(lua, thread)) {
     lua_pushfstring(lua, "cannot resume %s coroutine", state);
@@ -149,7 +143,8 @@ int ResumeThread(lua_State* lua, lua_State* thread, int arguments) {
   if (!GrowStack(self, thread, arguments + 1)) luaL_error(lua, "too many arguments to resume");
   lua_xmove(lua, thread, arguments);
   self.SwitchTo(thread);
-  const int status = dialect::Resume(lua, thread, arguments);
+  lua_setlevel(lua, thread);  // passes on the count of nested C calls
+  const int status = lua_resume(thread, arguments);
   self.SwitchTo(lua);
   if (self.ended()) self.Look(lua);
   if (status != 0 && status != LUA_YIELD) {
@@ -210,4 +205,4 @@ void SetCoroutineFunctions(lua_State* lua) {
   lua_setfield(lua, -2, "wrap");
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -8,7 +8,7 @@
 #include "protocol/split_args.h"
 #include "server/scripting/lua/libraries.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 // A table may contain itself.
@@ -133,4 +133,4 @@ std::string ReplyText(lua_State* lua, int index, int version, int depth) {
 std::string ValueText(lua_State* lua, int index) { return NestedText(lua, index, 0); }
 std::string ReplyText(lua_State* lua, int index, int version) { return ReplyText(lua, index, version, 0); }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -10,9 +10,10 @@
 #include "protocol/number.h"
 #include "server/base/clock.h"
 #include "server/scripting/lua/debug_text.h"
+#include "server/scripting/lua/loader.h"
 #include "server/scripting/lua/lua.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr std::string_view kSource = "@user_script";
@@ -108,7 +109,6 @@ Debugger::~Debugger() { interpreter_.set_debugger(nullptr); }
 std::string_view Debugger::OnHook(lua_State* lua, lua_Debug& where) {
   if (is_stopped_) return {};  // the client's `eval` runs a coroutine, which has its own hook
   const bool is_line = where.event == LUA_HOOKLINE;
-  if (is_line && is_ignored_(lua, where)) return {};
   if (!is_line && console_.HasGone()) return BecomeOrphan();
   std::string_view reason;
   if (is_line && breakpoints_.contains(where.currentline)) {
@@ -123,7 +123,7 @@ std::string_view Debugger::OnHook(lua_State* lua, lua_Debug& where) {
     return {};
   }
   lua_getinfo(lua, "Sl", &where);
-  if (where.source != kSource) return {};  // code from loadstring, or a library function written in Lua
+  if (where.source != kSource) return {};  // code from loadstring
   const Interpreter::Unlimited unlimited(interpreter_);
   current_line_ = where.currentline;
   stepping_ = stop_wanted_ = shows_commands_ = false;
@@ -292,9 +292,8 @@ void Debugger::Evaluate(lua_State* lua, Words words) { Evaluate(lua, Joined(word
 
 void Debugger::Evaluate(lua_State* lua, std::string_view code, std::string_view label) {
   const int top = lua_gettop(lua);
-  if (dialect::LoadScript(lua, fmt::format("return {}", code), "@ldb_eval") != 0) lua_settop(lua, top);
-  const bool ok =
-      (lua_gettop(lua) > top || dialect::LoadText(lua, code, "@ldb_eval") == 0) && lua_pcall(lua, 0, 1, 0) == 0;
+  if (LoadText(lua, fmt::format("return {}", code), "@ldb_eval") != 0) lua_settop(lua, top);
+  const bool ok = (lua_gettop(lua) > top || LoadText(lua, code, "@ldb_eval") == 0) && lua_pcall(lua, 0, 1, 0) == 0;
   PrintValue(ok ? fmt::format("{}{}", label, ValueText(lua, -1)) : "<error> " + ErrorOnTop(lua));
   lua_settop(lua, top);
 }
@@ -303,7 +302,7 @@ void Debugger::CallCommand(lua_State* lua, Words words) {
   constexpr std::string_view kCall = "return redis.pcall(...)";
   const int top = lua_gettop(lua);
   if (lua_checkstack(lua, static_cast<int>(words.size()) + LUA_MINSTACK) == 0 ||
-      dialect::LoadText(lua, kCall, "@ldb_redis") != 0)
+      LoadText(lua, kCall, "@ldb_redis") != 0)
     return console_.Say("<error> The script's stack is full.");
   for (std::string_view word : words.subspan(1)) lua_pushlstring(lua, word.data(), word.size());
   shows_commands_ = true;
@@ -334,4 +333,4 @@ void Debugger::Print(lua_State* lua) {
   console_.Say(std::move(text));
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

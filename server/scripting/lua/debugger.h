@@ -12,10 +12,9 @@
 #include <vector>
 
 #include "server/scripting/debug_console.h"
-#include "server/scripting/lua/dialect.h"
 #include "server/scripting/lua/interpreter.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 class Debugger {
  public:
@@ -70,7 +69,6 @@ class Debugger {
   DebugConsole& console_;
   const int64_t patience_ms_;
   const bool outlives_client_;
-  const dialect::LineFilter is_ignored_ = dialect::NewLineFilter();
   std::vector<std::string_view> lines_;
   std::set<int64_t> breakpoints_;
   int current_line_ = 0;
@@ -84,4 +82,4 @@ class Debugger {
   bool hinted_ = false;
 };
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -3,19 +3,29 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <bit>
 #include <cassert>
+#include <cstdio>
 #include <cstdlib>
-#include <memory>
 #include <tuple>
 #include <utility>
 
+#include "server/scripting/lua/bytecode.h"
 #include "server/scripting/lua/debugger.h"
-#include "server/scripting/lua/dialect.h"
+#include "server/scripting/lua/loader.h"
 #include "server/scripting/lua/redis_library.h"
 #include "server/scripting/lua/sandbox.h"
+#include "server/scripting/lua/string_table.h"
 #include "server/scripting/lua/values.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+// The archive refers to these instead of the standard streams (lua.cmake). Scripts cannot reach their users.
+extern "C" {
+[[gnu::used, gnu::visibility("hidden")]] extern FILE* const tessera_lua_stdin = nullptr;
+[[gnu::used, gnu::visibility("hidden")]] extern FILE* const tessera_lua_stdout = nullptr;
+[[gnu::used, gnu::visibility("hidden")]] extern FILE* const tessera_lua_stderr = nullptr;
+}
+
+namespace tessera::scripting {
 namespace {
 
 // Most instructions take nanoseconds, but one that calls a C function can take milliseconds.
@@ -23,15 +33,33 @@ constexpr int kInstructionsPerLook = 1000;
 // Instructions that allocate much are slow too, so the hook also fires after this many bytes.
 constexpr size_t kBytesPerLook = size_t{4} << 20;
 constexpr size_t kScratchKept = size_t{16} << 10;
-// The defaults of both interpreters, in percent.
+// Lua's defaults, in percent.
 constexpr int kCollectorPause = 200, kCollectorSpeed = 200;
 
 // How much of the thread's stack a script may use. The rest is for the commands that it calls, and for the recursion
-// that the interpreters limit themselves.
+// that Lua limits itself.
 size_t StackForScripts() {
   constexpr rlim_t kUsual = rlim_t{8} << 20;
   rlimit limit{};
   return (getrlimit(RLIMIT_STACK, &limit) == 0 ? std::min(limit.rlim_cur, kUsual) : kUsual) / 8 * 3;
+}
+
+// What jemalloc and mimalloc take for a block: there are four sizes between two powers of two.
+size_t Footprint(size_t size) {
+  if (size <= 128) return (size + 15) & ~size_t{15};
+  const size_t step = std::bit_floor(size - 1) / 4;
+  return (size + step - 1) & ~(step - 1);
+}
+
+// Whether the function on top of the stack, or a function nested in it, assigns a global variable.
+bool AssignsGlobals(lua_State* lua) {
+  std::string bytecode;
+  const auto append = [](lua_State* /*lua*/, const void* bytes, size_t size, void* text) {
+    static_cast<std::string*>(text)->append(static_cast<const char*>(bytes), size);
+    return 0;
+  };
+  lua_dump(lua, append, &bytecode);
+  return BytecodeAssignsGlobals(bytecode);
 }
 
 size_t BytesOf(std::span<const std::string_view> values) {
@@ -64,8 +92,8 @@ void PushText(lua_State* lua, int index) {
 }
 
 // The fields of an error's table, also if the script returned it.
-Engine::Outcome OutcomeOnTop(lua_State* lua) {
-  using Outcome = Engine::Outcome;
+Interpreter::Outcome OutcomeOnTop(lua_State* lua) {
+  using Outcome = Interpreter::Outcome;
   if (!lua_istable(lua, -1)) return Outcome::kDone;
   lua_pushliteral(lua, "err");
   lua_rawget(lua, -2);
@@ -89,16 +117,14 @@ void CopyFields(lua_State* lua, int from) {
 
 }  // namespace
 
-std::unique_ptr<Engine> NewEngine(Purpose purpose, ScriptHost& host) {
-  lua_State* const lua = dialect::NewState(host.heap_bytes());
-  return lua != nullptr ? std::make_unique<Interpreter>(lua, purpose, host) : nullptr;
+void Function::Release() {
+  if (interpreter != nullptr) interpreter->Release(reference);
+  *this = {};
 }
 
-Interpreter::Interpreter(lua_State* lua, Purpose purpose, ScriptHost& host)
-    : purpose_(purpose), host_(host), main_(lua), lua_(lua), thread_(lua), stack_bytes_(StackForScripts()) {
-  allocate_ = lua_getallocf(lua_, &allocator_);
-  budget_.OnResized(0, static_cast<size_t>(lua_gc(lua_, LUA_GCCOUNT, 0)) * 1024 + lua_gc(lua_, LUA_GCCOUNTB, 0));
-  lua_setallocf(lua_, Allocate, this);
+Interpreter::Interpreter(Purpose purpose, ScriptHost& host)
+    : purpose_(purpose), host_(host), heap_bytes_(host.heap_bytes()), stack_bytes_(StackForScripts()) {
+  OpenState();
   const auto set_library = [this] {
     Protect(lua_);
     lua_pushvalue(lua_, -1);
@@ -124,9 +150,19 @@ Interpreter::Interpreter(lua_State* lua, Purpose purpose, ScriptHost& host)
 }
 
 Interpreter::~Interpreter() {
-  if (!scratch_.empty()) allocate_(allocator_, scratch_.data(), scratch_.size(), 0);
-  lua_setallocf(lua_, allocate_, allocator_);  // LuaJIT releases its heap only if it finds its own allocator
+  Allocate(this, scratch_.data(), scratch_.size(), 0);
   lua_close(lua_);
+}
+
+void Interpreter::OpenState() {
+  main_ = lua_ = thread_ = lua_newstate(Allocate, this);
+  if (lua_ == nullptr) std::abort();  // the process cannot allocate a few kilobytes
+  CheckStringTable(lua_);
+  // Lua creates these messages where nothing would catch a memory error. If they exist already, that cannot fail.
+  for (const char* const message : {"C stack overflow", "error in error handling"}) {
+    lua_pushstring(lua_, message);
+    luaL_ref(lua_, LUA_REGISTRYINDEX);
+  }
 }
 
 // ---- memory
@@ -142,8 +178,15 @@ void* Interpreter::Allocate(void* self, void* block, size_t old_size, size_t new
       if (interpreter.limited_ && !budget.AllowsGrowth(old_size, new_size)) return nullptr;
     }
   }
-  void* const result = interpreter.allocate_(interpreter.allocator_, block, old_size, new_size);
-  if (new_size == 0 || result != nullptr) budget.OnResized(old_size, new_size);
+  void* result = nullptr;
+  if (new_size == 0) {
+    std::free(block);
+  } else {
+    result = block == nullptr ? std::malloc(new_size) : std::realloc(block, new_size);
+    if (result == nullptr) return nullptr;
+  }
+  budget.OnResized(old_size, new_size);
+  interpreter.heap_bytes_ += Footprint(new_size) - Footprint(old_size);
   return result;
 }
 
@@ -256,12 +299,12 @@ Function Interpreter::Compile(std::string_view code, std::string* error) {
   budget_.set_limit(host_.MemoryLimit(budget_.used()) + 2 * code.size());
   if (budget_.NeedsCollection(0)) CollectGarbage();
   limited_ = true;
-  const int status = dialect::LoadScript(lua_, code, purpose_ == Purpose::kScripts ? "@user_script" : "@user_function");
+  const int status = LoadText(lua_, code, purpose_ == Purpose::kScripts ? "@user_script" : "@user_function");
   limited_ = false;
   Function function;
   if (status == 0) {
     // Code that only reads globals does not need their read-only view, which is slower.
-    if (!dialect::AssignsGlobals(lua_)) {
+    if (!AssignsGlobals(lua_)) {
       lua_rawgeti(lua_, LUA_REGISTRYINDEX, globals_);
       lua_setfenv(lua_, -2);
     }
@@ -386,7 +429,7 @@ bool Interpreter::CallProtected(int arguments, int results) {
   return status == 0;
 }
 
-Engine::Outcome Interpreter::Run(const Call& call, protocol::ReplyWriter& reply) {
+Interpreter::Outcome Interpreter::Run(const Call& call, protocol::ReplyWriter& reply) {
   if (call.may_suspend) [[unlikely]]
     return RunOnOwnThread(call, reply);
   if (call.debugging == nullptr) [[likely]]
@@ -395,7 +438,7 @@ Engine::Outcome Interpreter::Run(const Call& call, protocol::ReplyWriter& reply)
   return RunCall(call, reply);
 }
 
-Engine::Outcome Interpreter::RunOnOwnThread(const Call& call, protocol::ReplyWriter& reply) {
+Interpreter::Outcome Interpreter::RunOnOwnThread(const Call& call, protocol::ReplyWriter& reply) {
   lua_ = lua_newthread(main_);
   const int thread = luaL_ref(main_, LUA_REGISTRYINDEX);
   SwitchTo(lua_);
@@ -440,7 +483,7 @@ void Interpreter::RestoreGlobal(const char* name, int reference) {
   luaL_unref(main_, LUA_REGISTRYINDEX, reference);
 }
 
-Engine::Outcome Interpreter::RunCall(const Call& call, protocol::ReplyWriter& reply) {
+Interpreter::Outcome Interpreter::RunCall(const Call& call, protocol::ReplyWriter& reply) {
   // The server has already accepted the arguments, so they do not count.
   budget_.set_limit(host_.MemoryLimit(budget_.used()) + BytesOf(call.keys) + BytesOf(call.args));
   const size_t live_before = budget_.live();
@@ -496,4 +539,4 @@ std::string Interpreter::LoadLibrary(int reference, std::vector<RegisteredFuncti
   return error;
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -1,39 +1,65 @@
-// The Engine on top of Lua's C interface. Scripts have no files, no bytecode and no globals of their own (sandbox.h).
-// Their memory (memory_budget.h) and their depth of C calls are limited, and a hook lets the server end them.
+// A Lua 5.1 state that runs either scripts or functions. They have no files, no bytecode and no globals of their own
+// (sandbox.h). Their memory (memory_budget.h) and their stack are limited, and a hook lets the server end them.
 //
-// Loop thread. The interpreter reaches the server only through ScriptHost.
+// Scripts and FunctionLibraries own one each. Loop thread. The interpreter reaches the server only through ScriptHost.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "server/scripting/engine.h"
+#include "protocol/reply_writer.h"
+#include "server/scripting/function.h"
 #include "server/scripting/lua/lua.h"
 #include "server/scripting/memory_budget.h"
+#include "server/scripting/script_host.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 class Debugger;
 
-class Interpreter final : public Engine {
+// A suspended script shares ownership, so that its interpreter survives SCRIPT FLUSH.
+class Interpreter : public std::enable_shared_from_this<Interpreter> {
  public:
-  // Takes ownership of `lua`.
-  Interpreter(lua_State* lua, Purpose purpose, ScriptHost& host);
-  ~Interpreter() override;
+  Interpreter(Purpose purpose, ScriptHost& host);
+  ~Interpreter();
   Interpreter(const Interpreter&) = delete;
 
-  Function Compile(std::string_view code, std::string* error) override;
-  void Release(int reference) override;
-  Outcome Run(const Call& call, protocol::ReplyWriter& reply) override;
-  void WhileSuspended(const std::function<void()>& wait) override;
-  std::string LoadLibrary(int reference, std::vector<RegisteredFunction>* functions) override;
-  void LookSoon() override;
-  size_t memory() const override { return budget_.used(); }
+  // Returns no function and sets `error` if the code does not compile.
+  Function Compile(std::string_view code, std::string* error);
+  void Release(int reference);
+
+  struct Call {
+    int reference;
+    std::string_view name;  // for error messages: the script's digest or the function's name
+    std::span<const std::string_view> keys, args;
+    const Debugging* debugging;  // usually null
+    bool may_suspend = false;
+  };
+  enum class Outcome : uint8_t {
+    kDone,
+    kError,
+    kCountedError,  // a command's error, which the statistics already contain
+  };
+  // Replies with the function's result or error.
+  Outcome Run(const Call& call, protocol::ReplyWriter& reply);
+  // Only within ScriptHost::Call of a script with `may_suspend`. During `wait`, other scripts can run.
+  void WhileSuspended(const std::function<void()>& wait);
+
+  // Runs a library's chunk and returns its error, or an empty string. Even after an error, `functions` contains the
+  // functions that it registered, and the caller must release them.
+  std::string LoadLibrary(int reference, std::vector<RegisteredFunction>* functions);
+
+  // Calls ScriptHost::Interrupt before the next instruction. A slow command counts as only one instruction.
+  void LookSoon();
+
+  size_t memory() const { return budget_.used(); }
 
   // ---- for the libraries that scripts see
 
@@ -66,14 +92,15 @@ class Interpreter final : public Engine {
   void Reserve(lua_State* lua, size_t bytes);
   // Raises Lua's own memory error, which calls no error handler.
   [[noreturn]] void FailForMemory(lua_State* lua);
-  // C functions that recurse or call Lua code check this first. LuaJIT does not limit nested C calls.
+  // Lua allows 200 nested C calls. C functions check this if they recurse by themselves, or if they call Lua code
+  // with a large buffer on the stack.
   bool IsStackFull() const { return reinterpret_cast<uintptr_t>(__builtin_frame_address(0)) < stack_end_; }
   void CheckStack(lua_State* lua) const;
   // A full collection, during which the server stays responsive.
   void CollectGarbage();
   // The script may have stopped or tuned the collector. Its settings are restored when the script ends.
   void OnCollectorChanged() { collector_changed_ = true; }
-  // Must be called whenever another coroutine takes over: Lua 5.1 has a separate hook for each.
+  // Must be called whenever another coroutine takes over: Lua has a separate hook for each.
   void SwitchTo(lua_State* thread);
   // The memory of ScratchBuffer. It belongs to the interpreter, so that an error cannot leak it.
   std::span<char> scratch() const { return scratch_; }
@@ -93,6 +120,7 @@ class Interpreter final : public Engine {
 
  private:
   static void* Allocate(void* self, void* block, size_t old_size, size_t new_size);
+  void OpenState();
   static void Hook(lua_State* lua, lua_Debug* where);
   void SetHook(int instructions);
   void PollHost();
@@ -115,12 +143,11 @@ class Interpreter final : public Engine {
 
   const Purpose purpose_;
   ScriptHost& host_;
-  lua_State* const main_;
-  lua_State* lua_;     // main_, or the thread of a script that may suspend
-  lua_State* thread_;  // the running coroutine, or lua_
+  lua_State* main_ = nullptr;
+  lua_State* lua_ = nullptr;     // main_, or the thread of a script that may suspend
+  lua_State* thread_ = nullptr;  // the running coroutine, or lua_
 
-  lua_Alloc allocate_ = nullptr;  // the state's own allocator, which Allocate wraps
-  void* allocator_ = nullptr;
+  size_t& heap_bytes_;  // the host's
   MemoryBudget budget_;
   bool limited_ = false;
   size_t allocated_since_look_ = 0;
@@ -160,4 +187,4 @@ class Pacer {
   int steps_left_ = kStepsPerLook;
 };
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

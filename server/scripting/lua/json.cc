@@ -5,7 +5,7 @@
 
 #include "server/scripting/lua/libraries.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 // Every function of the library has the settings as its upvalue.
@@ -109,4 +109,4 @@ int OpenJson(lua_State* lua) {
   return 1;
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -6,7 +6,7 @@
 
 #include "server/scripting/lua/lua.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 // Each member has a function in the library that sets it. As in Redis, a change outlives the script.
 struct JsonSettings {
@@ -24,4 +24,4 @@ void EncodeJson(lua_State* lua, const JsonSettings& settings);
 // Pushes the value of `text`, which a NUL must follow.
 void DecodeJson(lua_State* lua, const JsonSettings& settings, std::string_view text);
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

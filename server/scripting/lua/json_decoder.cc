@@ -11,7 +11,7 @@
 #include "server/scripting/lua/json.h"
 #include "server/scripting/lua/scratch_buffer.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 // Error messages show the names.
@@ -251,4 +251,4 @@ void DecodeJson(lua_State* lua, const JsonSettings& settings, std::string_view t
   Decoder(lua, settings, text).Decode();
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -9,7 +9,7 @@
 #include "server/scripting/lua/libraries.h"
 #include "server/scripting/lua/scratch_buffer.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr bool NeedsEscape(unsigned char c) { return c < ' ' || c == '"' || c == '\\' || c == '/' || c == 0x7f; }
@@ -147,4 +147,4 @@ class Encoder {
 
 void EncodeJson(lua_State* lua, const JsonSettings& settings) { Encoder(lua, settings).Encode(); }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

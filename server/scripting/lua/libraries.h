@@ -7,9 +7,10 @@
 
 #include "server/scripting/lua/lua.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 // Each of these pushes its library.
+void OpenBit(lua_State* lua);         // bit
 int OpenJson(lua_State* lua);         // cjson
 int OpenMessagePack(lua_State* lua);  // cmsgpack
 int OpenStruct(lua_State* lua);       // struct
@@ -18,6 +19,9 @@ int OpenStruct(lua_State* lua);       // struct
 void SetControlFunctions(lua_State* lua);    // the globals: pcall, xpcall, load, loadstring, collectgarbage
 void SetCoroutineFunctions(lua_State* lua);  // coroutine: resume, wrap
 void SetTableFunctions(lua_State* lua);      // table: insert, remove, move, foreachi, sort
+
+// Replaces unpack and string.rep, which can crash or stall the server. Adds coroutine.isyieldable.
+void SetStandardFunctions(lua_State* lua);
 
 // Adds functions to the table on top of the stack.
 inline void SetFunctions(lua_State* lua, std::span<const luaL_Reg> functions) {
@@ -41,4 +45,4 @@ inline std::string_view CheckText(lua_State* lua, int index) {
   return {text, length};
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -13,7 +13,7 @@
 #include "server/scripting/lua/libraries.h"
 #include "server/scripting/lua/scratch_buffer.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr int kNestingMax = 16;
@@ -308,4 +308,4 @@ int OpenMessagePack(lua_State* lua) {
   return 1;
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -18,7 +18,7 @@
 #include "server/scripting/lua/sandbox.h"
 #include "server/scripting/lua/values.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr int kLogLevelMax = 3;
@@ -358,4 +358,4 @@ void PushLoadingLibrary(lua_State* lua) {
   SetFunctions(lua, kFunctions);
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

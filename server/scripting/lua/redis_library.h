@@ -4,11 +4,11 @@
 #include "server/scripting/lua/interpreter.h"
 #include "server/scripting/lua/lua.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 // Leaves the table on the stack.
 void PushRedisLibrary(lua_State* lua, Purpose purpose);
 // What a library sees of it while it is loaded.
 void PushLoadingLibrary(lua_State* lua);
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

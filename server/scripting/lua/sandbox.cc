@@ -1,14 +1,14 @@
 #include "server/scripting/lua/sandbox.h"
 
+#include <cmath>
 #include <cstdint>
 #include <ctime>
 
-#include "server/scripting/lua/dialect.h"
 #include "server/scripting/lua/interpreter.h"
 #include "server/scripting/lua/libraries.h"
 #include "server/scripting/lua/string_patterns.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr const char kReadOnly[] = "Attempt to modify a readonly table";
@@ -101,8 +101,20 @@ int Pairs(lua_State* lua) {
   return 3;
 }
 
+// Maps a number in [0, 1) to the interval that the arguments of math.random specify. Redis computes with 32-bit
+// integers, which wrap around.
+lua_Number ScaleRandom(lua_State* lua, lua_Number fraction) {
+  const int count = lua_gettop(lua);
+  if (count == 0) return fraction;
+  if (count > 2) luaL_error(lua, "wrong number of arguments");
+  const int low = count == 2 ? luaL_checkint(lua, 1) : 1;
+  const int high = luaL_checkint(lua, count);
+  luaL_argcheck(lua, low <= high, count, "interval is empty");
+  return std::floor(fraction * static_cast<int>(lua_Integer{high} - low + 1)) + low;
+}
+
 int Random(lua_State* lua) {
-  lua_pushnumber(lua, dialect::ScaleRandom(lua, Interpreter::Of(lua).host().random().Next()));
+  lua_pushnumber(lua, ScaleRandom(lua, Interpreter::Of(lua).host().random().Next()));
   return 1;
 }
 
@@ -211,7 +223,9 @@ void OpenSandbox(lua_State* lua) {
   lua_pushvalue(lua, LUA_GLOBALSINDEX);
   SetControlFunctions(lua);
   lua_pop(lua, 5);
-  dialect::CompleteLibraries(lua);
+  SetStandardFunctions(lua);
+  OpenBit(lua);
+  lua_setglobal(lua, "bit");
 
   lua_register(lua, "getmetatable", GetMetatable);
   lua_register(lua, "rawset", RawSet);
@@ -247,4 +261,4 @@ void OpenSandbox(lua_State* lua) {
   lua_replace(lua, LUA_GLOBALSINDEX);
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -3,7 +3,7 @@
 
 #include "server/scripting/lua/lua.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 // Puts a read-only view in place of the table on top of the stack.
 void Protect(lua_State* lua);
@@ -18,4 +18,4 @@ void PushStrictTable(lua_State* lua);
 // stack, to which more may be added.
 void OpenSandbox(lua_State* lua);
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

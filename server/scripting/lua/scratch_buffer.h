@@ -11,7 +11,7 @@
 
 #include "server/scripting/lua/interpreter.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 class ScratchBuffer {
  public:
@@ -52,4 +52,4 @@ class ScratchBuffer {
   size_t size_ = 0;
 };
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

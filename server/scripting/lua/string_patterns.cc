@@ -10,7 +10,7 @@
 #include "server/scripting/lua/interpreter.h"
 #include "server/scripting/lua/libraries.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr const char kSpecial[] = "^$*+?.([%-";
@@ -441,4 +441,4 @@ void SetPatternFunctions(lua_State* lua) {
   lua_setfield(lua, -2, "gfind");  // its older name
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -19,7 +19,7 @@
 #include "server/scripting/lua/libraries.h"
 #include "server/scripting/lua/scratch_buffer.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr size_t kIntegerMax = 32;
@@ -292,4 +292,4 @@ int OpenStruct(lua_State* lua) {
   return 1;
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

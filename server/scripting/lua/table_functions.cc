@@ -6,7 +6,7 @@
 #include "server/scripting/lua/libraries.h"
 #include "server/scripting/lua/sandbox.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 namespace {
 
 constexpr int kTable = 1;
@@ -68,7 +68,6 @@ int Move(lua_State* lua) {
 }
 
 int ForEachIndex(lua_State* lua) {
-  Interpreter::Of(lua).CheckStack(lua);
   const int length = CheckLength(lua);
   luaL_checktype(lua, 2, LUA_TFUNCTION);
   Pacer pacer(lua);
@@ -173,7 +172,6 @@ class Sorter {
 
 int Sort(lua_State* lua) {
   constexpr int kLengthMax = 1 << 30;
-  Interpreter::Of(lua).CheckStack(lua);
   const int length = CheckLength(lua);
   luaL_argcheck(lua, length <= kLengthMax, kTable, "array too big");
   if (!lua_isnoneornil(lua, 2)) luaL_checktype(lua, 2, LUA_TFUNCTION);
@@ -190,4 +188,4 @@ void SetTableFunctions(lua_State* lua) {
   SetFunctions(lua, kFunctions);
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -7,7 +7,7 @@
 #include "server/base/clock.h"
 #include "server/scripting/lua/libraries.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 using protocol::Aggregate;
 
@@ -312,4 +312,4 @@ bool ReplyWithValue(lua_State* lua, int version, size_t bytes_max, protocol::Rep
   return !writer.is_full();
 }
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -20,7 +20,7 @@
 #include "server/scripting/lua/lua.h"
 #include "server/scripting/memory_budget.h"
 
-namespace tessera::scripting::TESSERA_LUA_ENGINE {
+namespace tessera::scripting {
 
 // A field that marks a command's error as counted, in case the script raises or returns it again.
 inline constexpr const char kCountedMark[] = "ignore_error_stats_update";
@@ -34,7 +34,7 @@ class LuaReply final : public protocol::ReplySink {
 
   // The reply as a whole is an error.
   bool is_error() const { return is_error_; }
-  // False if values were dropped because the engine's memory had reached its ceiling.
+  // False if values were dropped because the interpreter's memory had reached its ceiling.
   bool is_complete() const { return is_complete_; }
 
   void SimpleString(std::string_view text) override;
@@ -83,4 +83,4 @@ class LuaReply final : public protocol::ReplySink {
 // have a huge reply, because it may contain another table many times.
 bool ReplyWithValue(lua_State* lua, int version, size_t bytes_max, protocol::ReplyWriter& reply);
 
-}  // namespace tessera::scripting::TESSERA_LUA_ENGINE
+}  // namespace tessera::scripting

@@ -104,7 +104,7 @@ def test_the_package_follows_debians_policy(options):
     equal(os.readlink(f"{directory}/usr/bin/tessera-cluster"), "tessera-server")
     with open(f"{directory}/usr/share/doc/tessera/copyright") as file:
         notices = file.read()
-    for library in ("Lua 5.1", "LuaJIT", "libbacktrace", "libiberty", "xxHash", "Boost", "CLI11"):
+    for library in ("Lua 5.1", "libbacktrace", "libiberty", "xxHash", "Boost", "CLI11"):
         contains(notices, library)
     if not shutil.which("lintian"):
         raise Skip("lintian is not installed")

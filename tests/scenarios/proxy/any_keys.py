@@ -170,9 +170,8 @@ def test_a_queue_drains_at_maxmemory(options):
 
 
 @pytest.mark.sanitized
-@pytest.mark.parametrize("engine", ["lua", "luajit"])
-def test_other_scripts_run_while_one_waits_for_a_shard(options, engine):
-    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, lua_engine=engine, busy_reply_threshold=0)
+def test_other_scripts_run_while_one_waits_for_a_shard(options):
+    cluster = ProxiedShards(options.server, node_timeout_ms=120_000, busy_reply_threshold=0)
     entry, slow = cluster.target, cluster.third
     clients, direct = [connect(entry) for _ in range(3)], entry.client()
     script = """redis.call('INCR', KEYS[1])

@@ -32,9 +32,8 @@ def check_runs(servers, name, reply):
 
 @pytest.mark.extended
 @pytest.mark.sanitized
-@pytest.mark.parametrize("engine", ["lua", "luajit"])
-def test_all_runs_of_a_script_have_the_same_draws(options, engine):
-    cluster = ProxiedShards(options.server, lua_engine=engine, maxmemory_policy="allkeys-lfu")
+def test_all_runs_of_a_script_have_the_same_draws(options):
+    cluster = ProxiedShards(options.server, maxmemory_policy="allkeys-lfu")
     clients, names, numbers = [connect(server) for server in cluster.servers], itertools.count(), []
     clients[0].pipeline([("VADD", "{b}vectors", "VALUES", 2, 1, i, i) for i in range(20)])
     # DBSIZE causes a third run, which locks all slots.

@@ -1,11 +1,11 @@
-"""The Lua faults that Redis and Valkey have fixed are absent from both engines: each bad input gets an error or the right value, and
+"""The Lua faults that Redis and Valkey have fixed are absent: each bad input gets an error or the right value, and
 the server stays up. The inputs were written from the descriptions in release notes and advisories.
 """
 
 import pytest
 
 from support.all_types import link_is_up
-from support.lua import each_engine, fails, is_error, library, returns, wait_until_busy
+from support.lua import fails, is_error, library, lua_server, returns, wait_until_busy
 from support.process import Server
 from support.scenario import equal
 from support.wait import eventually
@@ -25,14 +25,14 @@ def test_collecting_garbage_while_code_is_read(options):
         end)
         collectgarbage()
         return {select(2, pcall(chunk)) or 'no error', (string.dump(chunk):find('f10%d%d%d'))}"""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         returns(client, script, [b"(load):1: x"], "error('x')")
         returns(client, script.replace("select(2, pcall(chunk)) or 'no error'", "pcall(chunk)"), [1], "")
 
 
 def test_unpack_with_extreme_ranges(options):
     """CVE-2025-46817: the number of results overflowed."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for bounds in ("-2^31, 2^31 - 1", "0, 2^31 - 1", "-1, 2^31 - 1", "-2^31, 0", "1, 2^31 - 1", "1, 1e6"):
             fails(client, f"return unpack({{1, 2, 3}}, {bounds})", "too many results to unpack")
         for bounds, count in (("2^31 - 2, 2^31 - 1", 2), ("-2^31, -2^31 + 1", 2), ("2^31 - 1, -2^31", 0)):
@@ -41,7 +41,7 @@ def test_unpack_with_extreme_ranges(options):
 
 def test_long_brackets(options):
     """CVE-2025-46819: the lexer read out of bounds after a long delimiter."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         returns(client, "local level = string.rep('=', 1e5) return loadstring('return [' .. level .. '[x]' .. level .. ']')()", b"x")
         fails(client, "return [" + "=" * 100_000 + "[x]=]", "unfinished long string")
         fails(client, "return [" + "=" * 100_000, "invalid long string delimiter")
@@ -58,13 +58,13 @@ def test_a_delimiter_of_two_gigabytes(options):
           return ({[1] = 'return [', [67] = '[x]', [133] = ']'})[i] or i < 133 and level or nil
         end)
         return assert(chunk)()"""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         fails(client, script)
 
 
 def test_no_script_changes_what_the_next_one_sees(options):
     """CVE-2025-46818: a script could leave code behind for another user's script."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for change in ("getmetatable('').__index = {}", "getmetatable('').__add = error", "getmetatable('').__index.len = nil", "string.len = nil",
                        "rawset(getmetatable(''), '__index', {})", "setmetatable(getmetatable(''), {})", "setmetatable(_G, nil)", "x = 1",
                        "rawset(_G, 'x', 1)", "_G.redis = nil", "redis.call = nil", "cjson.encode = nil", "table.insert(math, 1)",
@@ -80,8 +80,8 @@ def test_no_script_changes_what_the_next_one_sees(options):
 
 def test_dangerous_functions_do_not_exist(options):
     """Without newproxy no script has a finalizer (CVE-2024-46981), and without package none loads a library (CVE-2022-0543)."""
-    for _, client in each_engine(options):
-        for name in "newproxy getfenv setfenv package require module dofile loadfile io debug print jit ffi".split():
+    with lua_server(options) as (_, client):
+        for name in "newproxy getfenv setfenv package require module dofile loadfile io debug print".split():
             fails(client, f"return {name}", f"nonexistent global variable '{name}'")
             returns(client, f"return (pcall(loadstring('return {name}')))", None)
         returns(client, "local names = {} for name in pairs(os) do names[#names + 1] = name end return names", [b"clock"])
@@ -89,7 +89,7 @@ def test_dangerous_functions_do_not_exist(options):
 
 def test_bytecode_is_refused(options):
     """CVE-2015-4335: no loader checks bytecode."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         bytecode = client.ok("EVAL", "return string.dump(function() return 1 end)", 0)
         is_error(client("EVAL", bytecode, 0), "Error compiling")
         is_error(client("EVAL", b"#!lua\n" + bytecode, 0), "Error compiling")
@@ -101,19 +101,19 @@ def test_bytecode_is_refused(options):
 def test_vararg_functions_with_many_parameters(options):
     """CVE-2014-5461: a call with too few arguments wrote beyond the stack."""
     parameters = ", ".join(f"p{i}" for i in range(150))
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         returns(client, f"local function f({parameters}, ...) return p149 or 7 end return coroutine.wrap(function() return (f()) end)()", 7)
 
 
 def test_hex_digits_of_bit(options):
     """CVE-2024-31449: the most negative number of digits overran a buffer."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         returns(client, "return {bit.tohex(65535, -2^31), bit.tohex(65535, 2^31 - 1)}", [b"0000FFFF", b"0000ffff"])
 
 
 def test_sizes_and_offsets_of_struct(options):
     """CVE-2015-8080, CVE-2018-11219, CVE-2020-14147."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for call, error in (("pack('i99999999999', 1)", "integral size overflow"), ("unpack('c4294967295', 'a')", "integral size overflow"),
                             ("pack('i33', 1)", "larger than limit"), ("pack('c2147483647', 'a')", "string too short"),
                             ("unpack('b', 'a', 0)", "offset must be 1 or greater"), ("unpack('i4', 'abcd', 2^31 - 1)", "too short"),
@@ -126,7 +126,7 @@ def test_sizes_and_offsets_of_struct(options):
 
 def test_lengths_and_nesting_of_cmsgpack_and_cjson(options):
     """CVE-2018-11218, CVE-2022-24834. The sizes that overflowed are in lua_limits.py."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for head in (b"\xdb", b"\xdd", b"\xdf"):
             fails(client, "return cmsgpack.unpack(ARGV[1])", "Missing bytes", head + b"\xff\xff\xff\xff\x01")
         for data in (b"\x91" * 200_000, b"\x81\x01" * 200_000, b"\x01" * 200_000):
@@ -141,7 +141,7 @@ def test_lengths_and_nesting_of_cmsgpack_and_cjson(options):
 
 def test_deep_results_and_long_commands(options):
     """CVE-2021-32626: C code pushed more values than the Lua stack had space for."""
-    for server, client in each_engine(options):
+    with lua_server(options) as (server, client):
         for nesting in ("t = {t}", "t = {map = {k = t}}", "t = {set = {[t] = true}}"):
             with server.client() as reader:  # The reply is too deep for the client's parser.
                 reader.send("EVAL", f"local t = {{}} for i = 1, 20000 do {nesting} end return t", 0)
@@ -159,7 +159,7 @@ def test_deep_results_and_long_commands(options):
 def test_errors_and_results_with_odd_tables(options):
     """An error without a text, or a metamethod that fails while the server reads a table, ended Redis."""
     trap = "setmetatable({}, {__index = error, __newindex = error, __tostring = error, __len = error})"
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         fails(client, "error({})", "ERR unknown error")
         for value in ("{err = {}}", "{err = 'E', source = {}, line = {}}", trap, "cjson.null", "error", "coroutine.create(function() end)"):
             fails(client, f"error({value})")
@@ -170,7 +170,7 @@ def test_errors_and_results_with_odd_tables(options):
 
 def test_line_breaks_do_not_forge_replies(options):
     """CVE-2025-67733."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for script in ("error(ARGV[1])", "error(ARGV[1], 0)", "error({err = ARGV[1]})", "return redis.error_reply(ARGV[1])", "return {err = ARGV[1]}",
                        "return redis.status_reply(ARGV[1])", "loadstring('error(1)', '=' .. ARGV[1])()", "return _G[ARGV[1]]"):  # fmt: skip
             reply, echo = client.pipeline([["EVAL", script, 0, "X y\r\n+forged"], ["ECHO", "next"]])
@@ -179,7 +179,7 @@ def test_line_breaks_do_not_forge_replies(options):
 
 def test_loading_right_after_an_asynchronous_flush(options):
     """Valkey released the old functions in the new interpreter."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for generation in range(3):
             loads = [["FUNCTION", "LOAD", library(f"f{i}", f"return {generation * 100 + i}")] for i in range(100)]
             replies = client.pipeline([["FUNCTION", "FLUSH", "ASYNC"], *loads, *(["FCALL", f"f{i}", 0] for i in range(100))])
@@ -192,7 +192,7 @@ def test_a_full_sync_arrives_during_a_slow_function(options):
     def replica_waits(primary):
         return "wait_bgsave" in primary.info("replication").get("slave0", "")
 
-    for replica, client in each_engine(options, busy_reply_threshold=10):
+    with lua_server(options, busy_reply_threshold=10) as (replica, client):
         primary = Server(options.server, repl_diskless_sync_delay=1000).start()
         primary.call("FUNCTION", "LOAD", library("f", "return 'new'"))
         client.ok("FUNCTION", "LOAD", library("f", "while true do end"))

@@ -1,4 +1,4 @@
-"""No script ends or starves the server, in either engine: recursion and memory are bounded, a script's memory evicts no key, and
+"""No script ends or starves the server: recursion and memory are bounded, a script's memory evicts no key, and
 SCRIPT KILL stops every loop.
 """
 
@@ -6,7 +6,7 @@ import select
 
 import pytest
 
-from support.lua import GOTO, each_engine, fails, is_error, library, returns, wait_until_busy
+from support.lua import fails, is_error, library, lua_server, returns, wait_until_busy
 from support.memory_group import MemoryGroup
 from support.process import Server
 from support.scenario import equal
@@ -60,7 +60,7 @@ def test_endless_recursion_is_an_error(options):
         "local j, deep = cjson.new(), string.rep('[', 7000) j.decode_max_depth(1e6) "
         "local function f() if not pcall(string.gsub, 'a', '.', f) and deep then local text = deep deep = nil j.decode(text) end error() end f()",
     ]
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         for script in recursions:
             is_error(client("EVAL_RO", script, 0), "", script)
         client.ok("FUNCTION", "LOAD", library("f", recursions[0]))
@@ -74,14 +74,14 @@ def test_the_arguments_of_resume_overflow_a_coroutine(options):
         local function descend() depth = depth + 1 if depth % 100 == 0 then coroutine.yield() end return 1 + descend() end
         local thread = coroutine.create(descend)
         while true do assert(coroutine.resume(thread, unpack(arguments))) end"""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         reply = client("EVAL", script, 0)
         assert b"stack overflow" in reply or b"too many arguments to resume" in reply, reply
 
 
 @pytest.mark.extended
 def test_encoding_a_large_value_evicts_nothing(options):
-    for _, client in each_engine(options, maxmemory="100mb", maxmemory_policy="allkeys-lru"):
+    with lua_server(options, maxmemory="100mb", maxmemory_policy="allkeys-lru") as (_, client):
         store_keys(client, 20)
         for call, length in (
             ("cjson.encode({ARGV[1]})", 12_000_004),
@@ -94,7 +94,7 @@ def test_encoding_a_large_value_evicts_nothing(options):
 
 
 def test_memory_held_by_a_function_evicts_nothing(options):
-    for _, client in each_engine(options, maxmemory="32mb", maxmemory_policy="allkeys-lru"):
+    with lua_server(options, maxmemory="32mb", maxmemory_policy="allkeys-lru") as (_, client):
         store_keys(client, 10)
         client.ok("FUNCTION", "LOAD", library("hold", BLOCK + "for i = 1, 30 do held[i] = block(i) end", head="local held = {} "))
         client.ok("FCALL", "hold", 0)
@@ -107,7 +107,7 @@ def test_memory_held_by_a_function_evicts_nothing(options):
 @pytest.mark.release
 def test_the_memory_limit_covers_every_library(options):
     references = BLOCK + "local t = {} for i = 1, 900 do t[i] = base end "
-    for server, client in each_engine(options, maxmemory="64mb"):
+    with lua_server(options, maxmemory="64mb") as (server, client):
         for script in (
             "return #cjson.encode(string.rep('x', 360e6))",
             references + "return #cjson.encode(t)",
@@ -132,7 +132,7 @@ def test_the_memory_limit_covers_every_library(options):
 @pytest.mark.long_form(1)
 def test_a_huge_string_is_encoded_or_refused(options):
     """Without maxmemory. Six times the string's length does not fit into 32 bits."""
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         reply = client("EVAL", "return #cjson.encode(string.rep('x', 360e6))", 0)
         if reply != 360_000_002:
             is_error(reply, NO_MEMORY)
@@ -141,13 +141,13 @@ def test_a_huge_string_is_encoded_or_refused(options):
 @pytest.mark.extended
 def test_garbage_is_collected_before_a_refusal(options):
     live = BLOCK + "local live = {} for i = 1, 36 do live[i] = block(i) end "
-    for _, client in each_engine(options, maxmemory="64mb"):
+    with lua_server(options, maxmemory="64mb") as (_, client):
         returns(client, live + "for i = 1, 100 do local short = block(-i) end return #live", 36)
         returns(client, live + "local part = base:sub(1, 1000) for i = 1, 60000 do local short = i .. part end return #live", 36)
 
 
 def test_a_stopped_collector_does_not_outlast_its_script(options):
-    for _, client in each_engine(options):
+    with lua_server(options) as (_, client):
         client.ok("EVAL", "collectgarbage('setpause', 1e6) collectgarbage('setstepmul', 1) collectgarbage() collectgarbage('stop')", 0)
         kilobytes = client.ok("EVAL", "for i = 1, 3e5 do local t = {i, i, i} end return collectgarbage('count')", 0)
         assert kilobytes < 10_000, kilobytes
@@ -173,7 +173,7 @@ def test_operations_at_the_memory_limit_fail_cleanly(options):
         end
         at_the_limit(unpack(arguments))
         return count"""
-    for _, client in each_engine(options, maxmemory="64mb"):
+    with lua_server(options, maxmemory="64mb") as (_, client):
         reply = client("EVAL", BLOCK + script, 0)
         if not isinstance(reply, int):
             is_error(reply, NO_MEMORY)
@@ -181,7 +181,7 @@ def test_operations_at_the_memory_limit_fail_cleanly(options):
 
 @pytest.mark.extended
 def test_scripts_fit_inside_the_container(options):
-    """Scripts and functions of both engines together, with no maxmemory."""
+    """Scripts and functions together, with no maxmemory."""
     group = MemoryGroup(256 * MB)
     server = Server(options.server, prefix=group.prefix()).start()
     with server.client(timeout_s=120) as client:
@@ -193,12 +193,10 @@ def test_scripts_fit_inside_the_container(options):
             "t[#t] = nil t[#t] = nil for i = #t + 1, 900 do t[i] = base end return t",
             NO_MEMORY,
         )
-        for name, head in (("plain", ""), ("jumps", GOTO)):
-            fill = head + BLOCK + "for i = 1, 900 do held[i] = block(i) end"
-            fails(client, "local held = {} " + fill, NO_MEMORY)
-            client.ok("FUNCTION", "LOAD", library(name, fill, head="local held = {} "))
-        for name in ("plain", "jumps"):
-            is_error(client("FCALL", name, 0), NO_MEMORY)
+        fill = BLOCK + "for i = 1, 900 do held[i] = block(i) end"
+        fails(client, "local held = {} " + fill, NO_MEMORY)
+        client.ok("FUNCTION", "LOAD", library("fill", fill, head="local held = {} "))
+        is_error(client("FCALL", "fill", 0), NO_MEMORY)
         fails(client, BLOCK + "local t = {} for i = 1, 900 do t[i] = block(i) end", NO_MEMORY)
         equal(client("DBSIZE"), 200)
     equal(group.kills(), 0)
@@ -229,7 +227,7 @@ def test_every_loop_can_be_killed(options):
         "for i = 1, 1e3 do string.rep('', 2^31 - 1) end",
         "for i = 1, 1e3 do table.insert({}, -2^31 + 1, 1) end",
     ]
-    for server, _ in each_engine(options, busy_reply_threshold=10):
+    with lua_server(options, busy_reply_threshold=10) as (server, _):
         with server.client() as caller, server.client() as killer:
             for script in loops:
                 print(f"    {script}", flush=True)
@@ -246,7 +244,7 @@ def test_a_killed_function_leaves_its_library_usable(options):
         worker = worker or coroutine.wrap(function(n) while true do for i = 1, n do end n = coroutine.yield(n) end end)
         if args[1] then while true do worker(10) end end
         return coroutine.wrap(function() local n = 0 for i = 1, 3e5 do n = n + 1 end return n end)()"""
-    for server, client in each_engine(options, busy_reply_threshold=10):
+    with lua_server(options, busy_reply_threshold=10) as (server, client):
         client.ok("FUNCTION", "LOAD", library("f", body, head="local worker "))
         with server.client() as caller:
             caller.send("FCALL", "f", 0, "spin")

@@ -1,4 +1,4 @@
-#include "server/scripting/lua51/string_table.h"
+#include "server/scripting/lua/string_table.h"
 
 #include <climits>
 #include <cstddef>
@@ -13,7 +13,7 @@
 // The layouts below are private to Lua. 5.1.5, from 2012, is the last release of 5.1.
 static_assert(std::string_view(LUA_RELEASE) == "Lua 5.1.5");
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 
 // TString. The characters and a NUL follow it.
 struct InternedString {
@@ -108,4 +108,4 @@ void CheckStringTable(lua_State* lua) {
   lua_pop(lua, 1);
 }
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting

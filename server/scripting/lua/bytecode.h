@@ -3,9 +3,9 @@
 
 #include <string_view>
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 
 // Whether the function, or a function nested in it, assigns a global variable.
 bool BytecodeAssignsGlobals(std::string_view bytecode);
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting

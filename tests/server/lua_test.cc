@@ -1,10 +1,10 @@
-// The parts around the two Lua engines that need no server process.
+// The parts around the Lua interpreter that need no server process.
 #include <gtest/gtest.h>
 
 #include <string>
 #include <string_view>
 
-#include "server/scripting/lua51/long_brackets.h"
+#include "server/scripting/lua/long_brackets.h"
 #include "server/scripting/memory_budget.h"
 #include "tests/support/command_fixture.h"
 
@@ -24,7 +24,7 @@ TEST(MemoryBudget, TheLimitFitsTheContainer) {
   constexpr size_t kUsable = Mebibytes(320);
   EXPECT_EQ(MemoryBudget::LimitFor({.usable = kUsable}), Mebibytes(128));
   EXPECT_EQ(MemoryBudget::LimitFor({.usable = kUsable, .data = Mebibytes(120)}), Mebibytes(80));
-  EXPECT_EQ(MemoryBudget::LimitFor({.usable = kUsable, .data = Mebibytes(20), .other_engines = Mebibytes(100)}),
+  EXPECT_EQ(MemoryBudget::LimitFor({.usable = kUsable, .data = Mebibytes(20), .other_interpreters = Mebibytes(100)}),
             Mebibytes(80));
   EXPECT_EQ(MemoryBudget::LimitFor({.maxmemory = Mebibytes(220), .usable = kUsable}), Mebibytes(40));
   EXPECT_EQ(MemoryBudget::LimitFor({.usable = kUsable, .data = Mebibytes(400)}), Mebibytes(10));
@@ -43,37 +43,21 @@ TEST(MemoryBudget, RepeatedFailuresDoNotRaiseTheCeiling) {
 }
 
 TEST(LongBrackets, OnlyNestedOnesAreRewritten) {
-  EXPECT_EQ(lua51::WithoutNestedBrackets("return [[ a [[ b ]] .. [[c]]"), "return [=[ a [[ b ]=] .. [[c]]");
-  EXPECT_EQ(lua51::WithoutNestedBrackets("--[[ [[ ]=] ]] x"), "--[==[ [[ ]=] ]==] x");
-  EXPECT_EQ(lua51::WithoutNestedBrackets("[[ [[ unfinished"), "[=[ [[ unfinished");
+  EXPECT_EQ(WithoutNestedBrackets("return [[ a [[ b ]] .. [[c]]"), "return [=[ a [[ b ]=] .. [[c]]");
+  EXPECT_EQ(WithoutNestedBrackets("--[[ [[ ]=] ]] x"), "--[==[ [[ ]=] ]==] x");
+  EXPECT_EQ(WithoutNestedBrackets("[[ [[ unfinished"), "[=[ [[ unfinished");
   for (std::string_view code :
        {"'[[ [[ ]]'", R"("\" [[ [[ ]]")", "-- [[ [[ ]]\n", "[=[ [[ [[ ]] ]=]", "t[ [[a]] ]", "'"})
-    EXPECT_EQ(lua51::WithoutNestedBrackets(code), code);
+    EXPECT_EQ(WithoutNestedBrackets(code), code);
 }
 
 // Code that assigns no global gets the real table of globals, so missing an assignment would open the sandbox.
-TEST(LuaEngines, AnAssignmentIsFoundBehindEveryKindOfConstant) {
+TEST(Sandbox, AnAssignmentIsFoundBehindEveryKindOfConstant) {
   CommandFixture server;
   const std::string code =
       "local up, t = 1, {} local function f(a, b) return t[true], t[false], a == nil, up + 2.5, 'text', b end "
       "local function g() return function() redis = 1 end end g()()";
-  for (const std::string engine : {"lua", "luajit"}) {
-    ASSERT_EQ(server("CONFIG SET lua-engine " + engine), "+OK");
-    EXPECT_NE(server("EVAL \"" + code + "\" 0").find("Attempt to modify a readonly table"), std::string::npos);
-  }
-}
-
-TEST(LuaEngines, ChangingTheEngineRecompilesScriptsAndLibraries) {
-  CommandFixture server;
-  const std::string code = "return ('%.2f'):format(10.125)";  // the engines round it differently
-  server("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() " + code + " end)\"");
-  const std::string digest = server("SCRIPT LOAD \"" + code + "\"");
-  for (const std::string engine : {"lua", "luajit", "lua"}) {
-    ASSERT_EQ(server("CONFIG SET lua-engine " + engine), "+OK");
-    const std::string expected = engine == "lua" ? "\"10.12\"" : "\"10.13\"";
-    EXPECT_EQ(server("EVALSHA " + digest + " 0"), expected);
-    EXPECT_EQ(server("FCALL f 0"), expected);
-  }
+  EXPECT_NE(server("EVAL \"" + code + "\" 0").find("Attempt to modify a readonly table"), std::string::npos);
 }
 
 }  // namespace

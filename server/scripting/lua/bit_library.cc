@@ -6,9 +6,8 @@
 #include <functional>
 
 #include "server/scripting/lua/libraries.h"
-#include "server/scripting/lua51/libraries.h"
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 namespace {
 
 // Adding 2^52 + 2^51 rounds the number and leaves it, modulo 2^32, in the low bits of the mantissa.
@@ -77,4 +76,4 @@ void OpenBit(lua_State* lua) {
   SetFunctions(lua, kFunctions);
 }
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting

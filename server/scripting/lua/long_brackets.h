@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 
 // Rewrites such strings and comments as `[=[ ]=]`. Their contents and the line numbers stay the same.
 std::string WithoutNestedBrackets(std::string_view code);
@@ -12,4 +12,4 @@ std::string WithoutNestedBrackets(std::string_view code);
 // Undoes the rewriting in a syntax error that quotes such a string. `code` is the original.
 std::string WithOriginalBrackets(std::string_view error, std::string_view code);
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting

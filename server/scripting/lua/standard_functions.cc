@@ -5,9 +5,8 @@
 
 #include "server/scripting/lua/libraries.h"
 #include "server/scripting/lua/scratch_buffer.h"
-#include "server/scripting/lua51/libraries.h"
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 namespace {
 
 // In Lua's own function, the number of results overflows.
@@ -62,4 +61,4 @@ void SetStandardFunctions(lua_State* lua) {
   Set(lua, LUA_COLIBNAME, "isyieldable", IsYieldable);
 }
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting

@@ -4,7 +4,7 @@
 //   function  = string int int byte[4] list(instruction) list(constant) list(function)
 //               list(int) list(string int int) list(string)
 //   constant  = 0 | 1 byte | 3 double | 4 string
-#include "server/scripting/lua51/bytecode.h"
+#include "server/scripting/lua/bytecode.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 #include "server/scripting/lua/lua.h"
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 namespace {
 
 constexpr size_t kHeaderSize = 12;
@@ -69,4 +69,4 @@ bool BytecodeAssignsGlobals(std::string_view bytecode) {
   return Reader(bytecode.substr(kHeaderSize)).FunctionAssignsGlobals();
 }
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting

@@ -1,4 +1,4 @@
-// Lua 5.1 converts numbers to and from text with sprintf and strtod, which are slow. engines.cmake redirects its calls
+// Lua 5.1 converts numbers to and from text with sprintf and strtod, which are slow. lua.cmake redirects its calls
 // to these functions. They give the same results.
 #include <charconv>
 #include <cmath>
@@ -29,8 +29,8 @@ int WriteNumber(double value, char* out) {
 extern "C" {
 
 // Replaces __sprintf_chk, the form of sprintf that Debian's hardened builds call.
-[[gnu::used, gnu::visibility("hidden")]] int lua51_sprintf_chk(char* out, int /*flags*/, size_t size,
-                                                               const char* format, ...) {
+[[gnu::used, gnu::visibility("hidden")]] int tessera_lua_sprintf_chk(char* out, int /*flags*/, size_t size,
+                                                                     const char* format, ...) {
   va_list arguments;
   va_start(arguments, format);
   // `size` is SIZE_MAX if the caller's compiler did not know it.
@@ -41,7 +41,7 @@ extern "C" {
   return length;
 }
 
-[[gnu::used, gnu::visibility("hidden")]] double lua51_strtod(const char* text, char** end) {
+[[gnu::used, gnu::visibility("hidden")]] double tessera_lua_strtod(const char* text, char** end) {
   const char* const last = text + std::strlen(text);
   double value = 0;
   const auto [stop, error] = std::from_chars(text, last, value);

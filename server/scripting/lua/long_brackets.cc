@@ -1,9 +1,9 @@
-#include "server/scripting/lua51/long_brackets.h"
+#include "server/scripting/lua/long_brackets.h"
 
 #include <algorithm>
 #include <cstddef>
 
-namespace tessera::scripting::lua51 {
+namespace tessera::scripting {
 namespace {
 
 constexpr size_t kNone = std::string_view::npos;
@@ -67,4 +67,4 @@ std::string WithOriginalBrackets(std::string_view error, std::string_view code) 
   return code.find(original) == kNone ? std::string(error) : std::string(error.substr(0, begin)) + original + "'";
 }
 
-}  // namespace tessera::scripting::lua51
+}  // namespace tessera::scripting
