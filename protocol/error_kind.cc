@@ -17,6 +17,8 @@ constexpr std::pair<std::string_view, ErrorKind> kErrorBeginnings[] = {
     {"ERR operation not permitted", ErrorKind::kNoAuth},
     {"ERR WAIT cannot be used with replica", ErrorKind::kWaitOnReplica},
     {"ERR WAITAOF cannot be used with replica", ErrorKind::kWaitOnReplica},
+    {"ERR Error compiling function:", ErrorKind::kUnusableLibrary},
+    {"ERR Error registering functions:", ErrorKind::kUnusableLibrary},
     {"UNBLOCKED force unblock", ErrorKind::kRoleChanged},
     {"APPLIED", ErrorKind::kApplied},
     {"ASK", ErrorKind::kAsk},

@@ -41,7 +41,8 @@ enum class ErrorKind : uint8_t {
   kDumpVersion,
   kTooManyClients,
   kWaitOnReplica,
-  kRoleChanged,  // a blocked command has ended, because its primary has become a replica
+  kUnusableLibrary,  // FUNCTION LOAD has failed because of the library's Lua code
+  kRoleChanged,      // a blocked command has ended, because its primary has become a replica
 };
 
 // `error` is the text of an error, or a whole reply in RESP.

@@ -38,6 +38,7 @@
 #include "server/records/log.h"
 #include "server/replication/replicas.h"
 #include "server/store/hash.h"
+#include "server/scripting/scripts.h"
 
 namespace tessera {
 namespace {
@@ -481,6 +482,7 @@ int Node::Run(const StartHooks& hooks) {
   }
   p.replication.deployment().LoadOrCreate();
   if (p.bus != nullptr) p.bus->DatasetLoaded();
+  p.services.scripts.functions().CompileAll();  // so that the log of the start names unusable libraries
   if (!p.config.replicaof_host.empty() && p.bus == nullptr)
     p.replication.Follow(p.config.replicaof_host, static_cast<uint16_t>(p.config.replicaof_port));
   // Before the first write is acknowledged, the next start must know where to find it.

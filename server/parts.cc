@@ -112,7 +112,7 @@ Parts::Parts(config::Options& options, persistence::FileSystem& files, const sto
       catalog({shards, keyspace, config, *this, clients, unit, stats}),
       files_(files) {
   for (const auto& [from, to] : config.rename_commands) commands.Rename(from, to);
-  memory.MarkStartup();  // the script engines exist now
+  memory.MarkStartup();  // the Lua interpreters exist now
   keyspace.SetReclaimer(&lazy_free);
   keyspace.AddObserver(&reporter);
   keyspace.AddObserver(&watches);

@@ -50,9 +50,9 @@ class MemoryMeter {
     startup_ = Measure();
     script_startup_ = script_bytes_;
   }
-  // The part of used memory that the script engines hold. They update it themselves.
+  // The part of used memory that the Lua interpreters hold. They update it themselves.
   size_t& script_bytes() { return script_bytes_; }
-  // How much the script engines have grown since startup. This never causes eviction: scripts have their own limit.
+  // How much the Lua interpreters have grown since startup. This never causes eviction: scripts have their own limit.
   size_t script_growth() const { return script_bytes_ > script_startup_ ? script_bytes_ - script_startup_ : 0; }
 
  private:

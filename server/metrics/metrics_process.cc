@@ -336,7 +336,7 @@ constexpr MetricRow kMemory[] = {
     {"used_memory_vm_total",
      kGauge,
      [](Source s) { return Uint(EngineBytes(s)); },
-     {"memory_used_vm_total", "Bytes in all script engines."}},
+     {"memory_used_vm_total", "Bytes in the Lua interpreters of scripts and functions."}},
     {"used_memory_vm_total_human", kText, [](Source s) { return Human(EngineBytes(s)); }},
     {"used_memory_functions",
      kGauge,

@@ -97,7 +97,7 @@ void ScriptCache::SendScripts(InboundLink& link, Argv digests) {
 
 void ScriptCache::OnScript(uint64_t flush, std::string_view code, bool is_loaded) {
   CatchUp(flush);
-  // The engine cannot compile during a slow script. This node requests the code again when it needs it.
+  // The interpreter cannot compile during a slow script. This node requests the code again when it needs it.
   if (flush < latest_flush_ || scripts_.running().active()) return;
   if (std::string ignored; is_loaded) {
     scripts_.Load(code, &ignored);

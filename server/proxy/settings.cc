@@ -93,7 +93,8 @@ bool HasSharedLibrary(Services& services, std::string_view code) {
   const std::string *own = services.scripts.functions().CodeOf(name),
                     *body = SharedBody(services, shared::kFunction, name);
   return own != nullptr && body != nullptr && *body == code &&
-         (*own == code || *own == FunctionLibraries::WithPlainName(code));
+         (*own == code || *own == FunctionLibraries::WithPlainName(code)) &&
+         !services.scripts.functions().IsUnusable(name);
 }
 
 void ShareSetting(const Request& request) { SendSetting(request, true); }

@@ -57,6 +57,8 @@ std::string KeyOf(std::string_view code) {
   return name.empty() ? std::string(code.substr(0, code.find('\n'))) : name;
 }
 
+std::string ShownName(std::string_view key) { return IsName(key) ? fmt::format("'{}'", key) : "without a name"; }
+
 }  // namespace
 
 FunctionLibraries::FunctionLibraries(store::Keyspace& keyspace, RunningScript& running)
@@ -134,6 +136,7 @@ void FunctionLibraries::Remove(Libraries::iterator place) {
   keyspace_.functions().Remove(library.code);
   seen_changes_ = keyspace_.functions().changes();
   uncompiled_.erase(library.name);
+  unusable_.erase(library.name);
   index_.Remove(library.functions);
   Release(library);
   libraries_.erase(place);
@@ -144,6 +147,7 @@ void FunctionLibraries::Follow() {
   for (auto& [name, library] : libraries_) Release(library);
   libraries_.clear();
   uncompiled_.clear();
+  unusable_.clear();
   index_ = {};
   code_bytes_ = 0;
   const std::list<std::string>& codes = keyspace_.functions().items();
@@ -162,15 +166,16 @@ void FunctionLibraries::Follow() {
   seen_changes_ = keyspace_.functions().changes();
 }
 
-// Libraries that do not compile stay in the dataset: they may be worth something elsewhere.
+// Libraries that do not compile stay in the dataset, because it may have the only copy of their code.
 void FunctionLibraries::CompileAll() {
   Follow();
   if (uncompiled_.empty()) return;
   for (const std::string& name : std::exchange(uncompiled_, {})) {
     FunctionLibrary& library = libraries_.at(name);
-    if (const std::string error = Compile(*library.code, &library); !error.empty())
-      log::Warning("The library {} of functions is kept, but cannot be used: {}",
-                   IsName(name) ? std::string_view(name) : std::string_view("without a name"), error);
+    if (std::string error = Compile(*library.code, &library); !error.empty()) {
+      log::Warning("The function library {} is kept, but cannot be used: {}", ShownName(name), error);
+      unusable_[name] = std::move(error);
+    }
     for (const scripting::RegisteredFunction& function : library.functions)
       for (const FunctionIndex::Entry& other : index_.FindAll(function.name))
         log::Warning(
@@ -249,10 +254,23 @@ const scripting::RegisteredFunction* FunctionLibraries::Find(std::string_view na
   return index_.Find(name);
 }
 
+bool FunctionLibraries::IsUnusable(std::string_view name) {
+  if (!running_.active()) CompileAll();  // otherwise the interpreter may be in use
+  return unusable_.contains(name);
+}
+
+// The functions of an unusable library are unknown, so any missing function may be one of them.
+std::string FunctionLibraries::NotFoundError() const {
+  if (unusable_.empty()) return "ERR Function not found";
+  const auto& [name, error] = *unusable_.begin();
+  return fmt::format("ERR Function not found. It may be in the library {}, which cannot be used: {}", ShownName(name),
+                     error.substr(error.find(' ') + 1));
+}
+
 void FunctionLibraries::Call(CommandContext& ctx, bool read_only) {
   running_.ShowToMonitors(ctx);
   const scripting::RegisteredFunction* const function = Find(ctx.argv[1]);
-  if (function == nullptr) return ctx.reply.Error("ERR Function not found");
+  if (function == nullptr) return ctx.reply.Error(NotFoundError());
   if (!RunningScript::CheckKeyCount(ctx, "ERR Bad number of keys provided")) return;
   running_.Run(ctx, {.purpose = scripting::Purpose::kFunctions,
                      .function = function->function,

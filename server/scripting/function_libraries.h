@@ -60,6 +60,11 @@ class FunctionLibraries {
   // Null if there is no such library. Compiles nothing.
   const std::string* CodeOf(std::string_view name);
 
+  // Compiles the libraries that have come since the last call, and logs a warning for each one that fails.
+  void CompileAll();
+  // Whether the dataset has this library although it does not compile or load.
+  bool IsUnusable(std::string_view name);
+
   // FCALL and FCALL_RO.
   void Call(CommandContext& ctx, bool read_only);
   // CommandFlags that it asks for by those it was registered with.
@@ -84,14 +89,14 @@ class FunctionLibraries {
   void Release(FunctionLibrary& library);
   // Rebuilds `libraries_` if other code has changed the dataset's libraries. Compiles nothing.
   void Follow();
-  // Follows, and compiles what is not compiled yet.
-  void CompileAll();
+  std::string NotFoundError() const;
 
   store::Keyspace& keyspace_;
   RunningScript& running_;
   const std::shared_ptr<scripting::Interpreter> interpreter_;
   Libraries libraries_;
-  std::set<std::string> uncompiled_;  // names of libraries
+  std::set<std::string> uncompiled_;                          // names of libraries
+  std::map<std::string, std::string, std::less<>> unusable_;  // the error of each such library, by name
   FunctionIndex index_;
   size_t code_bytes_ = 0;
   uint64_t seen_changes_ = 0;

@@ -236,9 +236,9 @@ Error LocalSettings::ApplyEntry(cluster::settings::Agent& agent, bool is_late, c
     if (Error error = ApplyOption(OwnName(entry), body)) return error;
     if (entry == shared::kAppendOnly && is_new) agent.ChangeSaved().last_applied[entry] = body;
   } else if (IsOfKind(entry, shared::kScript)) {
-    std::string error;
-    services_.scripts.Load(body, &error);
-    return error;
+    // A retry would fail too, and so would every later change of the settings if this were an error.
+    if (std::string error; services_.scripts.Load(body, &error).empty())
+      log::Warning("The shared {} is kept, but cannot be used: {}", DescribeEntry(entry), OneLine(error));
   } else if (entry == shared::kScriptFlush) {
     services_.scripts.Flush();
   } else if (IsOfKind(entry, shared::kFunction) || (entry == shared::kFunctionFlush && is_new)) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "protocol/error_kind.h"
 #include "server/tools/local_server.h"
 
 namespace tessera::tools {
@@ -10,7 +11,8 @@ Rehearsal::Rehearsal(const Definitions& definitions) : server_(std::make_unique<
   for (const std::vector<Command>& commands : {definitions.FunctionCommands(), definitions.SearchCommands()})
     for (const Command& command : commands)
       if (const std::string error = server_->Execute({command.begin(), command.end()}); !error.empty())
-        refusals_.push_back(fmt::format("{} cannot be restored: {}", Definitions::SubjectOf(command), error));
+        refusals_.push_back(fmt::format("{} cannot be {}: {}", Definitions::SubjectOf(command),
+                                        IsErrorOf(error, ErrorKind::kUnusableLibrary) ? "used" : "restored", error));
   empty_index_bytes_ = server_->IndexBytes();
 }
 

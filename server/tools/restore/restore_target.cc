@@ -7,6 +7,8 @@
 #include "protocol/error_kind.h"
 #include "protocol/number.h"
 #include "protocol/request_writer.h"
+#include "server/replication/copy/changes.h"
+#include "server/replication/copy/target_state.h"
 #include "server/tools/deployment/inventory.h"
 #include "server/tools/deployment/router.h"
 #include "server/tools/deployment/writing.h"
@@ -116,9 +118,35 @@ void RestoreTarget::NoteFailure(const Error& error) {
 
 void RestoreTarget::Define(const Definitions& definitions) {
   for (const Command& command : definitions.FunctionCommands())
-    for (const Primary& node : primaries_.reached) NoteFailure(Run(*node.connection, command));
+    for (const Primary& node : primaries_.reached) NoteFailure(LoadLibrary(*node.connection, command));
   for (const Command& command : definitions.SearchCommands()) NoteFailure(Run(first(), command));
   CopyFunctionsToSpares(definitions);
+}
+
+Error RestoreTarget::LoadLibrary(Connection& connection, const Command& load) {
+  const Reply reply = Call(connection, load);
+  if (!reply.IsError()) return {};
+  if (!IsErrorOf(reply.text, ErrorKind::kUnusableLibrary) || !StoreAsData(connection, load))
+    return "FUNCTION LOAD failed on " + connection.Describe(reply);
+  progress_.Note(fmt::format("Warning: {} is restored, but cannot be used on {}", Definitions::SubjectOf(load),
+                             connection.Describe(reply)));
+  return {};
+}
+
+// The backup may have the only copy of the library's code. FUNCTION LOAD refuses code that does not compile, but
+// Tessera keeps it when it comes as part of a copy. So this sends a copy that has only this library.
+bool RestoreTarget::StoreAsData(Connection& connection, const Command& load) {
+  const Reply state = Call(connection, {"COPY-STATE"});
+  // Its first element is the mode. The state of a real copy must not be overwritten.
+  if (state.elements.empty() || !state.elements[0].text.empty()) return false;
+  const std::string positions = copy::Positions(~cluster::SlotSet(), "").Encode();
+  std::string changes;
+  copy::AppendChange(changes, copy::kDefinition, 0, std::vector<std::string_view>(load.begin(), load.end()));
+  const Reply applied =
+      Call(connection, {"COPY-APPLY", std::string(copy::kWritable), /*flags=*/"", positions, positions, changes});
+  const bool has_ended = !Call(connection, {"COPY-END"}).IsError();
+  // The first element has the slots for which the change has succeeded.
+  return has_ended && !applied.elements.empty() && !applied.elements[0].text.empty();
 }
 
 // A spare may get slots later. It refuses writes if it lacks the replicas for synchronous replication.
@@ -130,7 +158,8 @@ void RestoreTarget::CopyFunctionsToSpares(const Definitions& definitions) {
     const std::string plan = spare.info.Text("cluster_plan_state");
     for (const Command& command : commands) {
       const Reply reply = spare.connection->Call(std::vector<std::string_view>(command.begin(), command.end()));
-      if (!reply.IsError()) continue;
+      // Define has already reported an unusable library.
+      if (!reply.IsError() || IsErrorOf(reply.text, ErrorKind::kUnusableLibrary)) continue;
       if (plan.empty() || plan == "off")
         progress_.Note("Warning: copy the functions to this node before you give it slots: " +
                        spare.connection->Describe(reply));

@@ -40,6 +40,8 @@ class RestoreTarget {
  private:
   void DeleteDefinitions();
   void NoteFailure(const Error& error);
+  Error LoadLibrary(Connection& connection, const Command& load);
+  bool StoreAsData(Connection& connection, const Command& load);
   void CopyFunctionsToSpares(const Definitions& definitions);
   Connection& first() { return *primaries_.reached.front().connection; }
 

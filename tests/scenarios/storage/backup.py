@@ -393,15 +393,16 @@ def test_an_interrupted_backup_is_never_restored(options):
 
 
 def test_a_function_that_does_not_load_costs_no_keys(options):
-    server, path = new_server(options), os.path.join(temporary_directory(), "dump.rdb")
-    for code, says, keys in (
-        (b"#!js name=lib\n", "is not written in Lua", []),
-        (b"#!lua name=lib\nend", "the keys are restored", [b"key"]),
+    path = os.path.join(temporary_directory(), "dump.rdb")
+    for server, code, exit_code, says, keys, libraries in (
+        (new_server(options), b"#!js name=lib\n", 1, "is not written in Lua", [], 0),
+        (new_server(options), b"#!lua name=lib\nend", 0, "is restored, but cannot be used", [b"key"], 1),
+        (Server(options.reference).start(), b"#!lua name=lib\nend", 1, "the keys are restored", [b"key"], 0),
     ):
         with open(path, "wb") as file:
             file.write(rdb_file(b"\xf5" + encode_text(code) + b"\0" + encode_text(b"key") + encode_text(b"value")))
-        restore(options, path, server, exit_code=1, says=says)
-        equal(server.call("KEYS", "*"), keys)
+        restore(options, path, server, exit_code=exit_code, says=says)
+        equal((server.call("KEYS", "*"), len(server.call("FUNCTION", "LIST"))), (keys, libraries))
 
 
 @pytest.mark.extended

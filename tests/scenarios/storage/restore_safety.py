@@ -175,9 +175,11 @@ def test_values_and_functions_that_the_target_cannot_load(options):
     refused(options, backup(options, source), target, "Raise proto-max-bulk-len")
     with open(path, "wb") as file:
         file.write(rdb_file(b"\xf5" + encode_text(b"#!lua name=lib\nend") + b"\0" + encode_text(b"key") + encode_text(b"value")))
-    refused(options, path, target, 'the function library "lib" cannot be restored')
-    restore(options, path, target, "--overwrite", "--accept-risks", exit_code=1, says="the keys are restored")
-    equal(target.call("KEYS", "*"), [b"key"])
+    refused(options, path, target, 'the function library "lib" cannot be used')
+    restore(options, path, target, "--overwrite", "--accept-risks", says='"lib" is restored, but cannot be used')
+    restore(options, path, redis, "--overwrite", "--accept-risks", exit_code=1, says="the keys are restored")
+    for server in (target, redis):
+        equal(server.call("KEYS", "*"), [b"key"])
 
 
 def test_the_targets_own_file(options):
