@@ -87,6 +87,7 @@ find_library(LZF_LIBRARY lzf REQUIRED)
 find_library(LZ4_LIBRARY lz4 REQUIRED)
 find_library(ZSTD_LIBRARY zstd REQUIRED)
 find_library(MD_LIBRARY md REQUIRED)
+find_library(UTF8PROC_LIBRARY utf8proc REQUIRED)
 find_library(TRE_LIBRARY tre REQUIRED)
 find_library(IBERTY_LIBRARY iberty REQUIRED)
 # libbacktrace comes with GCC. Clang finds the library there, but not the header beside it.

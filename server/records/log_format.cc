@@ -1,6 +1,7 @@
 #include "server/records/log_format.h"
 
 #include <fmt/format.h>
+#include <utf8proc.h>
 
 #include <chrono>
 #include <cstdlib>
@@ -91,21 +92,9 @@ void AppendControlsEscaped(LineBuffer& out, std::string_view text) {
 }  // namespace
 
 size_t Utf8Length(std::string_view text) {
-  const auto byte = [text](size_t i) { return static_cast<unsigned char>(text[i]); };
-  const unsigned char first = byte(0);
-  const size_t length = first < 0x80   ? 1
-                        : first < 0xc2 ? 0
-                        : first < 0xe0 ? 2
-                        : first < 0xf0 ? 3
-                        : first < 0xf5 ? 4
-                                       : 0;
-  if (length > text.size()) return 0;
-  for (size_t i = 1; i < length; ++i)
-    if ((byte(i) & 0xc0) != 0x80) return 0;
-  // No overlong forms, no surrogates, nothing beyond U+10FFFF.
-  if (length == 3 && ((first == 0xe0 && byte(1) < 0xa0) || (first == 0xed && byte(1) >= 0xa0))) return 0;
-  if (length == 4 && ((first == 0xf0 && byte(1) < 0x90) || (first == 0xf4 && byte(1) >= 0x90))) return 0;
-  return length;
+  int32_t character = 0;
+  const auto length = utf8proc_iterate(reinterpret_cast<const uint8_t*>(text.data()), std::ssize(text), &character);
+  return length < 0 ? 0 : static_cast<size_t>(length);
 }
 
 std::string JsonEscaped(std::string_view text) {

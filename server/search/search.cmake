@@ -1,6 +1,5 @@
 # The engine is a pure library. The rest of search stands above the types, because it reads JSON values.
 find_library(STEMMER_LIBRARY stemmer REQUIRED)
-find_library(UTF8PROC_LIBRARY utf8proc REQUIRED)
 file(GLOB_RECURSE engine_sources CONFIGURE_DEPENDS search/engine/*.cc)
 find_path(FRISO_DICTIONARY lex-main.lex PATHS /usr/share/friso/dict/UTF-8 NO_CMAKE_FIND_ROOT_PATH REQUIRED)
 set(chinese_script ${CMAKE_CURRENT_LIST_DIR}/engine/chinese_tables.sh)

@@ -1,5 +1,7 @@
 #include "server/types/json/text.h"
 
+#include <simdjson.h>
+
 #include <algorithm>
 #include <bit>
 #include <charconv>
@@ -143,21 +145,6 @@ const char* SkipValue(const char* at, const char* end) {
   }
 }
 
-bool IsUtf8(std::string_view bytes) {
-  constexpr uint32_t kLeast[] = {0, 0, 0x80, 0x800, 0x10000};
-  for (size_t at = 0; at < bytes.size();) {
-    const auto first = static_cast<uint8_t>(bytes[at++]);
-    const int length = std::countl_one(first);
-    if (length == 0) continue;
-    if (length == 1 || length > 4) return false;
-    uint32_t point = first & (0x7fu >> length);
-    for (int i = 1; i < length; ++i, ++at) {
-      if (at == bytes.size() || (bytes[at] & 0xc0) != 0x80) return false;
-      point = point << 6 | (bytes[at] & 0x3f);
-    }
-    if (point < kLeast[length] || point > 0x10ffff || IsSurrogate(point)) return false;
-  }
-  return true;
-}
+bool IsUtf8(std::string_view bytes) { return simdjson::validate_utf8(bytes.data(), bytes.size()); }
 
 }  // namespace tessera::json
