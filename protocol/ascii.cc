@@ -14,16 +14,6 @@ std::string UpperAscii(std::string_view text) {
   return upper;
 }
 
-std::vector<std::string_view> SplitFields(std::string_view text, char separator) {
-  std::vector<std::string_view> fields;
-  while (true) {
-    const size_t end = text.find(separator);
-    fields.push_back(text.substr(0, end));
-    if (end == std::string_view::npos) return fields;
-    text.remove_prefix(end + 1);
-  }
-}
-
 std::vector<std::string_view> SplitWords(std::string_view text, std::string_view separators) {
   std::vector<std::string_view> words;
   for (size_t begin = text.find_first_not_of(separators); begin != std::string_view::npos;) {

@@ -1,4 +1,4 @@
-// Case conversion and splitting of byte strings. Only ASCII letters have a case, whatever the locale.
+// Case conversion, splitting and trimming of byte strings. Only ASCII letters have a case, whatever the locale.
 #pragma once
 
 #include <string>
@@ -12,9 +12,15 @@ constexpr char UpperAscii(char c) { return c >= 'a' && c <= 'z' ? static_cast<ch
 std::string LowerAscii(std::string_view text);
 std::string UpperAscii(std::string_view text);
 
-// The parts between the separators, including empty ones. An empty text has one part. They are views into `text`.
-std::vector<std::string_view> SplitFields(std::string_view text, char separator);
 // The parts between runs of any of these characters. None is empty. They are views into `text`.
 std::vector<std::string_view> SplitWords(std::string_view text, std::string_view separators);
+
+// The text without any of these characters at its start and its end.
+constexpr std::string_view Trimmed(std::string_view text, std::string_view characters = " \t\r\n") {
+  // With constant characters, these loops compile to bit tests. find_first_not_of calls memchr for each byte.
+  while (!text.empty() && characters.find(text.front()) != std::string_view::npos) text.remove_prefix(1);
+  while (!text.empty() && characters.find(text.back()) != std::string_view::npos) text.remove_suffix(1);
+  return text;
+}
 
 }  // namespace tessera::protocol

@@ -1,4 +1,4 @@
-// Helpers for the text forms of nodes.conf.
+// Helpers for text forms such as those of nodes.conf.
 #pragma once
 
 #include <charconv>
@@ -13,6 +13,7 @@ bool ParseNumber(std::string_view text, N& n) {
   return error == std::errc() && end == text.data() + text.size() && !text.empty();
 }
 
+// The parts between the separators, as views into `text`. An empty text has one empty part.
 inline std::vector<std::string_view> Split(std::string_view text, char separator, bool skip_empty) {
   std::vector<std::string_view> parts;
   for (;;) {

@@ -11,6 +11,7 @@
 #include "protocol/args.h"
 #include "protocol/memory_size.h"
 #include "protocol/number.h"
+#include "cluster/base/text.h"
 
 namespace tessera::config {
 namespace {
@@ -219,11 +220,7 @@ bool SetOptionFromText(Config& config, const Option& option, std::string_view te
     words.push_back(text);
   } else if (!text.empty()) {
     // Every single space separates, as in Redis: two in a row give an empty word, which few options take.
-    size_t start = 0;
-    for (size_t space = 0; (space = text.find(' ', start)) != std::string_view::npos; start = space + 1) {
-      words.push_back(text.substr(start, space - start));
-    }
-    words.push_back(text.substr(start));
+    words = cluster::Split(text, ' ', /*skip_empty=*/false);
   }
   return SetOption(config, option, words, error);
 }

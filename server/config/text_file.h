@@ -9,21 +9,15 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/ascii.h"
 #include "protocol/split_args.h"
 
 namespace tessera::config {
 
-inline std::string_view Trimmed(std::string_view text) {
-  constexpr std::string_view kSpace = " \t\r\n";
-  const size_t first = text.find_first_not_of(kSpace);
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(kSpace) - first + 1);
-}
-
 // Takes the next line off `text`, without white space around it. Lines end with LF, CR LF or CR, as editors write them.
 inline std::string_view NextLine(std::string_view& text) {
   const size_t end = text.find_first_of("\r\n");
-  const std::string_view line = Trimmed(text.substr(0, end));
+  const std::string_view line = protocol::Trimmed(text.substr(0, end));
   const size_t after = text.find_first_not_of('\r', end);
   if (after != std::string_view::npos && text[after] == '\n') {
     text.remove_prefix(after + 1);
@@ -79,7 +73,7 @@ inline std::string_view SecretFlaw(std::string_view text) {
   const std::string_view secret = SecretIn(text);
   if (IsUtf16(text)) return "it is in UTF-16, and should be saved as UTF-8";
   if (secret.find_first_of("\r\n") != secret.npos) return "it has several lines, and all are part of the secret";
-  return Trimmed(secret) != secret ? "it begins or ends with white space, which is part of the secret" : "";
+  return protocol::Trimmed(secret) != secret ? "it begins or ends with white space, which is part of the secret" : "";
 }
 
 // The whole file; no value with errno set if it cannot be read.

@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "protocol/ascii.h"
+#include "cluster/base/text.h"
 #include "server/config/text_file.h"
 #include "server/memory/memory_usage.h"
 
@@ -34,7 +34,7 @@ std::string FileOfGroup(const ContainerMemory& container, const char* name) {
 
 GroupCharge ParseGroupCharge(std::string_view memory_stat, int version) {
   GroupCharge charge;
-  for (const std::string_view line : protocol::SplitFields(memory_stat, '\n')) {
+  for (const std::string_view line : cluster::Split(memory_stat, '\n', /*skip_empty=*/false)) {
     const size_t space = line.find(' ');
     if (space == std::string_view::npos) continue;
     for (const StatField& field : kStatFields) {

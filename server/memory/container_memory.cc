@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/ascii.h"
+#include "cluster/base/text.h"
 #include "server/config/text_file.h"
 
 namespace tessera {
@@ -18,7 +18,7 @@ namespace {
 constexpr uint64_t kNoLimit = uint64_t{1} << 60;
 
 bool HasWord(std::string_view list, std::string_view word) {
-  const auto words = protocol::SplitFields(list, ',');
+  const auto words = cluster::Split(list, ',', /*skip_empty=*/false);
   return std::find(words.begin(), words.end(), word) != words.end();
 }
 
@@ -59,8 +59,8 @@ struct Hierarchy {
 
 // "36 25 0:31 /root /point options - type source super-options"
 void AddMounts(std::string_view mountinfo, std::string_view controller, Hierarchy& v1, Hierarchy& v2) {
-  for (std::string_view line : protocol::SplitFields(mountinfo, '\n')) {
-    const auto fields = protocol::SplitFields(line, ' ');
+  for (std::string_view line : cluster::Split(mountinfo, '\n', /*skip_empty=*/false)) {
+    const auto fields = cluster::Split(line, ' ', /*skip_empty=*/false);
     const auto dash = std::find(fields.begin(), fields.end(), "-");
     if (fields.size() < 5 || fields.end() - dash < 4) continue;
     const Mount mount{Unescaped(fields[3]), Unescaped(fields[4])};
@@ -71,7 +71,7 @@ void AddMounts(std::string_view mountinfo, std::string_view controller, Hierarch
 
 // "4:memory:/path" and "0::/path"
 void FindPaths(std::string_view cgroup, std::string_view controller, Hierarchy& v1, Hierarchy& v2) {
-  for (std::string_view line : protocol::SplitFields(cgroup, '\n')) {
+  for (std::string_view line : cluster::Split(cgroup, '\n', /*skip_empty=*/false)) {
     const size_t first = line.find(':');
     const size_t second = first == std::string_view::npos ? first : line.find(':', first + 1);
     if (second == std::string_view::npos) continue;
@@ -115,7 +115,7 @@ void Search(const Hierarchy& hierarchy, const FileReader& read, ContainerMemory&
         const std::string stat = group + "/memory.stat";
         const std::string lines = read(stat).value_or("");
         constexpr std::string_view kKey = "hierarchical_memory_limit ";
-        for (std::string_view line : protocol::SplitFields(lines, '\n'))
+        for (std::string_view line : cluster::Split(lines, '\n', /*skip_empty=*/false))
           if (line.starts_with(kKey))
             if (const auto bytes = Number(line.substr(kKey.size()))) Lower(found, *bytes, 1, stat);
       }
@@ -141,7 +141,7 @@ uint64_t CoresOfGroup(const std::string& group, int version, const FileReader& r
   const auto text_of = [&](const char* file) { return read(group + file).value_or(""); };
   const std::string text =
       version == 2 ? text_of("/cpu.max") : text_of("/cpu.cfs_quota_us") + " " + text_of("/cpu.cfs_period_us");
-  const auto words = protocol::SplitFields(text, ' ');
+  const auto words = cluster::Split(text, ' ', /*skip_empty=*/false);
   if (words.size() != 2) return kNoLimit;
   const uint64_t quota = Number(words[0]).value_or(0), period = Number(words[1]).value_or(0);
   return quota == 0 || period == 0 ? kNoLimit : (quota + period - 1) / period;

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "protocol/ascii.h"
+#include "cluster/base/text.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
 #include "server/clients/held_requests.h"
@@ -51,7 +51,7 @@ std::string EncodeDraws(const Draws& draws) {
 }
 
 std::shared_ptr<Draws> ParseDraws(std::string_view text) {
-  const std::vector<std::string_view> numbers = protocol::SplitFields(text, ' ');
+  const std::vector<std::string_view> numbers = cluster::Split(text, ' ', /*skip_empty=*/false);
   if (numbers.size() < 4 || NumberIn(numbers[2]) > INT64_MAX) return nullptr;
   Draws draws = {NumberIn(numbers[0]), NumberIn(numbers[1]), static_cast<int64_t>(NumberIn(numbers[2])),
                  NumberIn(numbers[3])};
@@ -70,7 +70,8 @@ const CommandRow* FindExecutable(const CommandTable& commands, Argv argv) {
 uint64_t NumberIn(std::string_view text) { return protocol::ParseUint64(text).value_or(0); }
 
 bool IsAmong(std::string_view word, std::string_view words) {
-  return words.find(word) != std::string_view::npos && std::ranges::count(protocol::SplitFields(words, ' '), word) != 0;
+  return words.find(word) != std::string_view::npos &&
+         std::ranges::count(cluster::Split(words, ' ', /*skip_empty=*/false), word) != 0;
 }
 
 Refusal RefusalIn(std::string_view error) {

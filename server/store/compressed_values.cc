@@ -29,12 +29,9 @@ DiskValue AwaitValue(EntryRef entry) {
   bytes = heap != nullptr ? std::string_view(heap->data(), heap->size) : value.bytes;
   const auto* begin = reinterpret_cast<const uint8_t*>(bytes.data());
   memcpy(&codec, begin, sizeof(void*));
-  const uint8_t* next = ReadVarint(begin + sizeof(void*), &original_bytes);
-  if (StoresElementExpiry(codec->form)) {
-    size_t stored = 0;
-    next = ReadVarint(next, &stored);
-    element_expiry_ms = static_cast<int64_t>(stored - 1);
-  }
+  const uint8_t* next = begin + sizeof(void*);
+  original_bytes = ReadVarint(next);
+  if (StoresElementExpiry(codec->form)) element_expiry_ms = static_cast<int64_t>(ReadVarint(next) - 1);
   frame = bytes.substr(static_cast<size_t>(next - begin));
 }
 

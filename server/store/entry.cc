@@ -53,8 +53,7 @@ void* ReadPointer(const uint8_t* p) {
 }
 
 std::string_view ReadBytes(const uint8_t* p) {
-  size_t size;
-  p = ReadVarint(p, &size);
+  const size_t size = ReadVarint(p);
   return {reinterpret_cast<const char*>(p), size};
 }
 

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "server/base/varint.h"
 #include "server/store/context.h"
 #include "server/store/entry.h"
 
@@ -18,38 +19,6 @@ inline constexpr size_t kAccessOffset = 1;
 inline constexpr size_t kKeyLengthOffset = 4;
 inline constexpr size_t kExpiryBytes = 6;
 inline constexpr size_t kLateExpiryBytes = 8;
-
-inline size_t VarintBytes(size_t value) {
-  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x200000 ? 3 : value < 0x10000000 ? 4 : 5;
-}
-
-inline const uint8_t* ReadVarint(const uint8_t* p, size_t* value) {
-  size_t result = *p & 0x7f;
-  for (int shift = 7; *p++ & 0x80; shift += 7) result |= size_t{*p & 0x7fu} << shift;
-  *value = result;
-  return p;
-}
-
-inline uint8_t* WriteVarint(uint8_t* p, size_t value) {
-  while (value >= 0x80) {
-    *p++ = static_cast<uint8_t>(value | 0x80);
-    value >>= 7;
-  }
-  *p++ = static_cast<uint8_t>(value);
-  return p;
-}
-
-inline void AppendVarint(std::string& out, size_t value) {
-  uint8_t bytes[10];
-  out.append(bytes, WriteVarint(bytes, value));
-}
-
-inline size_t TakeVarint(std::string_view& input) {
-  const auto* begin = reinterpret_cast<const uint8_t*>(input.data());
-  size_t value = 0;
-  input.remove_prefix(static_cast<size_t>(ReadVarint(begin, &value) - begin));
-  return value;
-}
 
 inline size_t ExpiryBytes(int64_t expiry_ms) {
   return expiry_ms == kNoExpiry ? 0 : expiry_ms >> (8 * kExpiryBytes) == 0 ? kExpiryBytes : kLateExpiryBytes;
@@ -71,7 +40,8 @@ struct EntryParts {
 
 [[gnu::always_inline]] inline EntryParts PartsOf(const uint8_t* block) {
   EntryParts parts;
-  parts.expiry = ReadVarint(block + kKeyLengthOffset, &parts.key_size);
+  parts.expiry = block + kKeyLengthOffset;
+  parts.key_size = ReadVarint(parts.expiry);
   parts.key = parts.expiry + ExpiryBytesOf(block[0]);
   parts.value = parts.key + parts.key_size;
   if (__builtin_expect((block[0] & EntryRef::kLongKeyBit) != 0, 0)) {

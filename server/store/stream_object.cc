@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/base/varint.h"
 #include "server/store/relocator.h"
 
 namespace tessera::store {
@@ -11,17 +12,6 @@ constexpr uint8_t kDeleted = 1;
 constexpr uint8_t kSameFields = 2;
 constexpr uint8_t kLongString = 0xf0;
 enum Form : uint8_t { kNextSequence = 0, kNextMs = 1, kLaterMs = 2, kLaterSequence = 3 };
-
-void AppendVarint(uint64_t value, PackBuffer* out) {
-  for (; value >= 0x80; value >>= 7) out->push_back(static_cast<char>(value | 0x80));
-  out->push_back(static_cast<char>(value));
-}
-
-uint64_t ReadVarint(const uint8_t*& p) {
-  uint64_t value = *p & 0x7f;
-  for (int shift = 7; (*p++ & 0x80) != 0; shift += 7) value |= static_cast<uint64_t>(*p & 0x7f) << shift;
-  return value;
-}
 
 // What values take in a listpack, the length behind them included.
 uint32_t ListpackBytes(int64_t value) {
@@ -190,7 +180,7 @@ bool Stream::HasRoom(const Head& head, size_t text_bytes, const StreamLimits& li
     head.listpack_bytes += ListpackBytes(static_cast<int64_t>(field_count));
     PackBuffer block;
     for (size_t i = 0; i < kTextAt + kHeadBytes; ++i) block.push_back(0);
-    AppendVarint(field_count, &block);
+    AppendVarint(block, field_count);
     for (size_t i = 0; i < fields_and_values.size(); i += 2) {
       AppendPackedBytes(fields_and_values[i], &block);
       head.listpack_bytes += ListpackBytesOf(fields_and_values[i]);
@@ -223,14 +213,14 @@ bool Stream::HasRoom(const Head& head, size_t text_bytes, const StreamLimits& li
     if (ms_step < 16) flags |= static_cast<uint8_t>(ms_step << 4);
   }
   entry.push_back(static_cast<char>(flags | form << 2));
-  if (ms_step >= 16) AppendVarint(ms_step, &entry);
-  if (form == kLaterMs) AppendVarint(id.sequence, &entry);
-  if (form == kLaterSequence) AppendVarint(id.sequence - head.last.sequence, &entry);
+  if (ms_step >= 16) AppendVarint(entry, ms_step);
+  if (form == kLaterMs) AppendVarint(entry, id.sequence);
+  if (form == kLaterSequence) AppendVarint(entry, id.sequence - head.last.sequence);
   head.listpack_bytes += ListpackBytes(static_cast<int64_t>(flags & kSameFields)) +
                          ListpackBytes(static_cast<int64_t>(id.ms - head.first.ms)) +
                          ListpackBytes(static_cast<int64_t>(id.sequence - head.first.sequence));
   if (!same_fields) {
-    AppendVarint(field_count, &entry);
+    AppendVarint(entry, field_count);
     head.listpack_bytes += ListpackBytes(static_cast<int64_t>(field_count));
   }
   for (size_t i = 0; i < field_count; ++i) {

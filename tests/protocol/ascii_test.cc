@@ -12,11 +12,16 @@ TEST(Ascii, OnlyLettersChangeTheirCase) {
   EXPECT_EQ(UpperAscii("@AZ[`az{\xe4"), "@AZ[`AZ{\xe4");
 }
 
-TEST(Ascii, FieldsMayBeEmptyButWordsMayNot) {
-  EXPECT_EQ(SplitFields(",a,,b,", ','), (Parts{"", "a", "", "b", ""}));
-  EXPECT_EQ(SplitFields("", ','), Parts{""});
+TEST(Ascii, WordsAreNeverEmpty) {
   EXPECT_EQ(SplitWords(", a,, bc", ", "), (Parts{"a", "bc"}));
   EXPECT_EQ(SplitWords(" ", ", "), Parts{});
+}
+
+TEST(Ascii, OnlyTheEndsAreTrimmed) {
+  EXPECT_EQ(Trimmed(" \ta b\r\n"), "a b");
+  EXPECT_EQ(Trimmed("-+ a-b-", "+-"), " a-b");
+  EXPECT_EQ(Trimmed(" \n"), "");
+  EXPECT_EQ(Trimmed(std::string_view("\0a", 2)).size(), 2u);
 }
 
 }  // namespace

@@ -10,7 +10,7 @@
 #include <list>
 
 #include "cluster/base/slot.h"
-#include "protocol/ascii.h"
+#include "cluster/base/text.h"
 #include "server/proxy/proxy.h"
 #include "tests/support/command_fixture.h"
 
@@ -98,7 +98,7 @@ class EntryNodeTest : public testing::Test, private SessionLink {
 
   // Returns false if the request must wait for earlier ones.
   bool Send(std::string_view line) {
-    const bool has_started = client->Execute(protocol::SplitFields(line, ' '));
+    const bool has_started = client->Execute(cluster::Split(line, ' ', /*skip_empty=*/false));
     client->SendRequests();
     return has_started;
   }

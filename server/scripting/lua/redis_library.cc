@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "protocol/number.h"
 #include "server/base/version.h"
 #include "server/scripting/flags.h"
@@ -141,9 +142,7 @@ int MakeReply(lua_State* lua) {
     // An error is a line: no end of one around it, and nothing behind a NUL.
     text = text.substr(0, text.find('\0'));
     if (text.starts_with('-')) text.remove_prefix(1);
-    constexpr std::string_view kLineEnds = "\r\n";
-    text.remove_prefix(std::min(text.find_first_not_of(kLineEnds), text.size()));
-    text = text.substr(0, text.find_last_not_of(kLineEnds) + 1);
+    text = protocol::Trimmed(text, "\r\n");
   }
   lua_createtable(lua, 0, 1);
   lua_pushvalue(lua, lua_upvalueindex(1));

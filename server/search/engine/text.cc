@@ -38,12 +38,6 @@ ChineseSign FirstChineseSign(std::string_view text) {
 
 }  // namespace
 
-std::string_view TrimSpaces(std::string_view text) {
-  while (!text.empty() && IsSpace(text.front())) text.remove_prefix(1);
-  while (!text.empty() && IsSpace(text.back())) text.remove_suffix(1);
-  return text;
-}
-
 std::string FoldCase(std::string_view text) {
   std::string folded;
   folded.reserve(text.size());

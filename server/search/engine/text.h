@@ -4,6 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "protocol/ascii.h"
+
 namespace tessera::search {
 
 // Letters, digits, the underscore and all bytes outside ASCII.
@@ -12,7 +14,7 @@ inline bool IsWordByte(char c) {
   return byte >= 0x80 || c == '_' || (c >= '0' && c <= '9') || ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'z');
 }
 inline bool IsSpace(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
-std::string_view TrimSpaces(std::string_view text);
+inline std::string_view TrimSpaces(std::string_view text) { return protocol::Trimmed(text, " \t\n\v\f\r"); }
 
 // Lower case. Bytes that are not UTF-8 stay as they are.
 std::string FoldCase(std::string_view text);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "protocol/args.h"
+#include "protocol/ascii.h"
 #include "server/base/sphere.h"
 
 namespace tessera::search::aggregate {
@@ -100,9 +101,8 @@ Value Split(Arguments in, std::string& /*error*/) {
   for (std::string_view rest = in[0].text; !rest.empty() && parts.size() < kSplitPartsMax;) {
     const std::string_view part = rest.substr(0, rest.find_first_of(separators));
     rest.remove_prefix(std::min(rest.size(), part.size() + 1));
-    const size_t first = part.find_first_not_of(strip);
-    if (first != std::string_view::npos)
-      parts.push_back(Value::String(std::string(part.substr(first, part.find_last_not_of(strip) + 1 - first))));
+    if (const std::string_view stripped = protocol::Trimmed(part, strip); !stripped.empty())
+      parts.push_back(Value::String(std::string(stripped)));
   }
   return Value::List(std::move(parts));
 }
