@@ -37,8 +37,8 @@
 #include "server/process/systemd.h"
 #include "server/records/log.h"
 #include "server/replication/replicas.h"
-#include "server/store/hash.h"
 #include "server/scripting/scripts.h"
+#include "server/store/hash.h"
 
 namespace tessera {
 namespace {

@@ -51,8 +51,8 @@ class FunctionLibraries {
   // False when there is none of that name.
   bool Delete(std::string_view name);
 
-  // The code with its first line as everybody reads it, "#!lua name=library": not every server that gets it knows
-  // quotes, tabs and capitals there.
+  // The code with its first line as "#!lua name=library", without quotes, tabs and capitals. Stored AOFs and the nodes
+  // of 0.5.0 have a library in this form, and it must compare equal with theirs.
   static std::string WithPlainName(std::string_view code);
 
   // The name in "#!lua name=library". Empty if `error` says what is wrong with the line.

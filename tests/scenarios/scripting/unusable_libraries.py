@@ -9,7 +9,7 @@ import pytest
 
 from support.all_types import link_is_up, wait_until_caught_up
 from support.backups import new_cluster, new_server, restore
-from support.builds import build_release
+from support.builds import build_last_release
 from support.cluster_tool import tool
 from support.lua import is_error, library
 from support.process import Server, temporary_directory
@@ -181,7 +181,7 @@ def test_from_the_shared_settings(options):
 
 
 def previous_server(options, **settings):
-    server = Server(options.previous or build_release("0.5.0"), repl_diskless_sync_delay=0, **settings).start()
+    server = Server(options.previous or build_last_release(), repl_diskless_sync_delay=0, **settings).start()
     server.call("FUNCTION", "LOAD", PLAIN)
     server.call("SET", "b", "value")
     return server
@@ -240,7 +240,7 @@ def test_from_a_primary_of_the_last_release(options):
 @pytest.mark.parametrize("engine", ["default", "local", "shared"])
 def test_a_rolling_upgrade_from_the_last_release(options, engine):
     settings = {"lua_engine": "luajit"} if engine == "local" else {}
-    cluster = ProxiedShards(options.previous or build_release("0.5.0"), node_timeout_ms=30_000, appendonly="yes", **settings)
+    cluster = ProxiedShards(options.previous or build_last_release(), node_timeout_ms=30_000, appendonly="yes", **settings)
     cluster.add_replica(cluster.source)
     share(cluster, JUMPS, SCRIPT)
     if engine == "shared":
