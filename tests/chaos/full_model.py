@@ -5,9 +5,10 @@ import time
 from dataclasses import dataclass, field
 
 from support.resp import Error
+from support.router import NotServed, Unknown
 
 from .node import wait_for
-from .router import Router, Unknown
+from .router import CheckingRouter
 
 _NOISE = random.Random(0).randbytes(1 << 20)
 # A string has no fields. Most keys are small, and most bytes are in large ones.
@@ -54,7 +55,7 @@ class Key:
 class Model:
     def __init__(self, seed, tags, nodes):
         self._chance = random.Random(f"{seed}:model")
-        self._router = Router(nodes, self._chance)
+        self._router = CheckingRouter(nodes, self._chance)
         self.keys = {tag: [] for tag in tags}
         self.busy_tags, self.adds_keys = list(tags), False  # for `writes`
         self.refusals = self.checked = self._version = 0
@@ -68,7 +69,9 @@ class Model:
         for key in keys:
             key.versions.add(self._version)
         try:
-            _, reply = self._router.request(keys[0].tag, 0, [("MULTI",), *(key.write(self._version) for key in keys), ("EXEC",)])
+            _, reply = self._router.request(keys[0].tag, [("MULTI",), *(key.write(self._version) for key in keys), ("EXEC",)])
+        except NotServed:
+            reply = None
         except Unknown:
             return 0
         is_done = isinstance(reply, list)

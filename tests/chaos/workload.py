@@ -7,6 +7,7 @@ import threading
 import time
 
 from support.resp import Error
+from support.router import NotServed, Unknown
 from support.slots import SLOTS, key_slot
 
 from .arguments import CALL
@@ -14,7 +15,7 @@ from .history import Key, Write
 from .mix import Mix
 from .node import PATIENCE_S, wait_for
 from .residents import QUERIES, is_complete
-from .router import Router, Unknown
+from .router import CheckingRouter
 from .setup import HASH_PREFIX
 
 
@@ -42,7 +43,7 @@ class _Client(threading.Thread):
         super().__init__(daemon=True)
         self.workload, self._interval_s = workload, interval_s
         self.chance = random.Random(f"{workload.seed}:{name}")
-        self.router = Router(workload.nodes, self.chance, proxy)
+        self.router = CheckingRouter(workload.nodes, self.chance, proxy)
         self.busy = threading.Lock()
         self.error = None
 
@@ -71,10 +72,10 @@ class _MixClient(_Client):
         databases = self.workload.setup.databases
         database = 0 if self._blocking or self.chance.random() < 0.7 else self.chance.randrange(databases)
         try:
-            node, reply = self.router.request(self.tag, database, request.commands)
-        except Unknown:
+            _, reply = self.router.request(self.tag, request.commands, database)
+        except (NotServed, Unknown):
             return
-        if node and not isinstance(reply, Error):
+        if not isinstance(reply, Error):
             self.succeeded[request.name] += 1
 
 
@@ -110,12 +111,12 @@ class _HistoryClient(_Client):
         if self.proxy:
             commands = [["EVAL", _CALL_AND_NAME_NODE, 1, key.name, *command]]
         try:
-            node, reply = self.router.request(self.tag, key.database, commands)
+            node, reply = self.router.request(self.tag, commands, key.database)
+        except NotServed:
+            return
         except Unknown:
             key.writes.append(write)
             self._open.remove(key)
-            return
-        if node is None:
             return
         entry = node
         if self.proxy and isinstance(reply, list):
@@ -130,7 +131,7 @@ class _HistoryClient(_Client):
         self.acknowledged += 1
         if self.chance.random() < 0.1:
             replicas = 2 if self.workload.setup.declared else self.workload.setup.replicas  # the most that a shard may have
-            write.confirmed = self.router.follow_up(entry, ["WAIT", replicas, 50]) == replicas
+            write.confirmed = self.router.request_at(entry, ["WAIT", replicas, 50]) == replicas
 
 
 class _QueryClient(_Client):

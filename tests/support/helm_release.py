@@ -12,6 +12,7 @@ import time
 from .kubernetes import IMAGE
 from .process import run
 from .resp import Client, Error, ReplyError
+from .router import NotServed, Router, Unknown
 from .scenario import ROOT, equal
 from .slots import key_slot
 from .wait import eventually
@@ -198,51 +199,40 @@ class Release:
         return "succeeded" in eventually(ended, 300, f"{name} ends", interval_s=2), self.kubectl("logs", f"job/{name}")
 
 
-class RoutingClient:
-    """Connects to the release's Service, or to `entry`, and follows a cluster's redirections."""
+class RoutingClient(Router):
+    """Connects to the release's Service, or to `entry`, and follows a cluster's redirections. A node is a (host, port)."""
 
     def __init__(self, release, entry=None):
-        self.release, self.entry = release, entry or (release.host(release.full_name), 6379)
-        self.connections, self.owners = {}, {}
+        super().__init__([entry or (release.host(release.full_name), 6379)])
+        self.release = release
 
-    def _send(self, address, commands):
+    def connect(self, address):
+        return self.release.connect(*address)
+
+    def locate(self, host, port):
+        return host, port
+
+    def attempt(self, *command):
+        """The reply. A failed connection gives an error reply too."""
         try:
-            if address not in self.connections:
-                self.connections[address] = self.release.connect(*address)
-            return self.connections[address].pipeline(commands)
-        except (OSError, ReplyError) as error:
-            self.connections.pop(address, None)
-            self.owners = {slot: owner for slot, owner in self.owners.items() if owner != address}
-            return [Error(b"CONNECTION " + str(error).encode())] * len(commands)
-
-    def attempt(self, commands):
-        """The replies, by command. Each command is a tuple whose second item is its key."""
-        replies = {}
-        for _ in range(5):
-            batches = {}
-            for command in commands:
-                batches.setdefault(self.owners.get(key_slot(command[1]), self.entry), []).append(command)
-            for address, batch in batches.items():
-                replies.update(zip(batch, self._send(address, batch)))
-            commands = [command for command in commands if isinstance(replies[command], Error) and replies[command].code == "MOVED"]
-            for command in commands:
-                host, port = replies[command].decode().split()[2].rsplit(":", 1)
-                self.owners[key_slot(command[1])] = (host, int(port))
-        return replies
+            return self.request(key_slot(command[1]), [command])[1]
+        except (NotServed, Unknown, ReplyError) as error:
+            return getattr(error, "reply", None) or Error(f"CONNECTION {error}".encode())
 
     def run(self, commands):
-        """Repeats those that fail, and returns the replies in order."""
-        replies = self.attempt(commands)
+        """Repeats each command until it succeeds, and returns the replies."""
+        replies = []
 
         def all_succeeded():
-            replies.update(self.attempt([command for command in commands if isinstance(replies[command], Error)]))
-            for reply in replies.values():
+            for command in commands[len(replies) :]:
+                reply = self.attempt(*command)
                 if isinstance(reply, Error):
                     raise ReplyError(reply)
+                replies.append(reply)
             return True
 
         eventually(all_succeeded, 180, "all commands succeed", interval_s=1, ignore=(ReplyError,))
-        return [replies[command] for command in commands]
+        return replies
 
 
 class ReleaseWriter(Writer):
@@ -256,7 +246,7 @@ class ReleaseWriter(Writer):
     def _steps(self):
         client = RoutingClient(self.release, self.entry)
         for number in itertools.count(1):
-            (reply,) = client.attempt([("SET", f"key:{number}", number)]).values()
+            reply = client.attempt("SET", f"key:{number}", number)
             if reply == b"OK":
                 self.acknowledged.append(number)
                 yield 1

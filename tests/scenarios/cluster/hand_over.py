@@ -121,7 +121,7 @@ def test_write_gap_with_redis_replicas(options):
         slot = next(n for n in cluster.nodes().values() if n.id == node_id(victim)).ranges[0][0]
         key = next(f"k{n}" for n in range(100000) if key_slot(f"k{n}") == slot)
         gap.keys = [key]
-        eventually(lambda: gap.client._owner[slot] == victim.port, 60, f"{victim} is written to")
+        eventually(lambda: gap.client.owners.get(slot) == victim.port, 60, f"{victim} is written to")
         usual.append(usual_gap_ms(gap))
         gap.mark()
         terminate(victim)

@@ -506,7 +506,7 @@ def test_cluster_from_outside_with_too_much_data_to_shrink(options):
         large = [f"large:{number}" for number in range(1000)]
         outside.run([("SETRANGE", key, 100_000, "x") for key in large])
         equal(set(outside.connections), {(ADDRESS, 30000 + pod) for pod in range(4)}, "addresses in redirections")
-        with ReleaseWriter(release, outside.entry) as writer:
+        with ReleaseWriter(release, outside.nodes[0]) as writer:
 
             def shrink_in_vain():
                 release.start_upgrade(cluster={"shards": 3})

@@ -1,5 +1,6 @@
 """Slot migration with synchronous replication: a failure in the middle loses no write and undoes no deletion."""
 
+import contextlib
 import re
 import shutil
 from pathlib import Path
@@ -9,6 +10,7 @@ import pytest
 from support.cluster import info_of, node_id
 from support.in_sync import held_back, wait_for_in_sync
 from support.resp import Error, ReplyError
+from support.router import NotServed, Router, Unknown
 from support.scenario import contains, equal
 from support.shards import SLOT, Shards, ended_migration, keys_in_slot, last_migration, marks, owner_seen_by
 from support.slow_disk import SlowDisks
@@ -41,19 +43,10 @@ def call(cluster, *command):
     """Follows redirections, and repeats the command until it is executed."""
 
     def attempt():
-        server, asking = cluster.third, []
-        for _ in range(3):
-            with server.client() as client:
-                reply = client.pipeline([*asking, command])[-1]
-            if not isinstance(reply, Error):
-                return [reply]
-            if reply.code not in ("MOVED", "ASK"):
-                raise ReplyError(reply)
-            server = next(s for s in cluster.servers if reply.endswith(b":%d" % s.port))
-            asking = [("ASKING",)] if reply.code == "ASK" else []
-        return None
+        with contextlib.closing(Router([cluster.third, *cluster.servers])) as router:
+            return [router.ok(*command)]
 
-    return eventually(attempt, 90, f"{command} is executed", ignore=NOT_READY)[0]
+    return eventually(attempt, 90, f"{command} is executed", ignore=(ReplyError, NotServed, Unknown))[0]
 
 
 def key_count(server):

@@ -22,6 +22,7 @@ from support.cluster import Cluster, node_id
 from support.group import Group
 from support.in_sync import cut_replication, restore_replication
 from support.resp import Error, ReplyError
+from support.router import NotServed, Router, Unknown
 from support.volume import Volume
 from support.wait import eventually
 from support.writer import Writer
@@ -41,40 +42,28 @@ TAG, SLOT = "{key}", 12539
 TRANSIENT = (OSError, ReplyError, EOFError)
 
 
-class Caller:
+class Caller(Router):
     """Finds the primary of the slot. Returns None if the outcome of a command is unknown."""
 
     def __init__(self, servers):
-        self.servers, self.server, self.client = servers, servers[0], None
+        super().__init__(servers, random, timeout_s=3, connect_timeout_s=1)
+        self._on_primary = False
 
-    def _move(self, server):
-        self.close()
-        self.server = server
-
-    def close(self):
-        if self.client:
-            self.client.close()
-        self.client = None
+    def send(self, node, commands, database=None, asking=False):
+        before, *replies, after = super().send(node, [("ROLE",), *commands, ("ROLE",)], database, asking)
+        self._on_primary = before[0] == after[0] == b"master"
+        return replies
 
     def __call__(self, *command):
-        home, asking = None, []
         try:
-            for _ in range(2):
-                self.client = self.client or self.server.client(timeout_s=3, connect_timeout_s=1)
-                before, *_, reply, after = self.client.pipeline([("ROLE",), *asking, command, ("ROLE",)])
-                if not (isinstance(reply, Error) and reply.code == "ASK"):
-                    break
-                home, asking = self.server, [("ASKING",)]
-                self._move(next(s for s in self.servers if reply.endswith(b":%d" % s.port)))
-        except TRANSIENT:
-            self._move(random.choice(self.servers))
+            _, reply = self.request(SLOT, [command])
+        except NotServed as failure:
+            return failure.reply
+        except Unknown:
             return None
-        on_primary = before[0] == after[0] == b"master"
-        if not on_primary or (isinstance(reply, Error) and reply.code in ("MOVED", "READONLY", "MASTERDOWN")):
-            self._move(random.choice(self.servers))
-        elif home:
-            self._move(home)
-        return reply if on_primary or command[0] not in ("SMEMBERS", "EXISTS") else None
+        if not self._on_primary:
+            self.owners.clear()
+        return reply if self._on_primary or command[0] not in ("SMEMBERS", "EXISTS") else None
 
 
 class Load:

@@ -11,6 +11,7 @@ from support.all_types import wait_until_caught_up
 from support.process import Server
 from support.rdb import encode_length, encode_text, make_file
 from support.resp import Error
+from support.router import Router
 from support.scenario import contains, equal
 from support.shards import Shards
 from support.wait import eventually
@@ -33,16 +34,12 @@ class Deployment:
 
     def __init__(self, *servers):
         self.servers = servers
-        self.clients = {server.port: server.client() for server in servers}
+        self._router = Router(servers)
+        self.clients = {server.port: self._router.connection(server) for server in servers}
         self.client, self.client3 = self.clients[servers[0].port], servers[0].client(protocol=3)
 
     def __call__(self, line, *more):
-        command = [*shlex.split(line), *more]
-        reply = self.client(*command)
-        if isinstance(reply, Error) and reply.startswith(b"MOVED"):
-            reply = self.clients[int(reply.rsplit(b":", 1)[1])](*command)
-        assert not isinstance(reply, Error), (command, reply)
-        return decoded(reply)
+        return decoded(self._router.ok(*shlex.split(line), *more))
 
     def resp3(self, line, *more):
         return decoded(self.client3.ok(*shlex.split(line), *more))

@@ -11,6 +11,7 @@ from support.certificates import Authority
 from support.cluster import node_id
 from support.process import Server
 from support.resp import Error
+from support.router import Router
 from support.scenario import contains, equal
 from support.shards import SLOT, Shards, ended_migration, last_migration, owner_seen_by
 from support.slots import key_slot
@@ -22,24 +23,6 @@ SETTINGS = {
 
 CREATE = "FT.CREATE i SCHEMA text TEXT tag TAG n NUMERIC v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2".split()
 WORDS = ["tea", "milk", "water", "juice"]
-
-
-class Router:
-    """Follows redirections, and keeps its connections."""
-
-    def __init__(self, servers):
-        self.clients = {server.port: server.client() for server in servers}
-
-    def __call__(self, *command):
-        client, asking = next(iter(self.clients.values())), False
-        while True:
-            if asking:
-                client("ASKING")
-            reply = client(*command)
-            if not isinstance(reply, Error):
-                return reply
-            assert reply.split()[0] in (b"MOVED", b"ASK"), reply
-            client, asking = self.clients[int(reply.rsplit(b":", 1)[1])], reply.startswith(b"ASK")
 
 
 def fields(document):
@@ -70,7 +53,7 @@ def test_answers_like_one_server(options):
     replica = cluster.add_replica(cluster.source)
     cluster.third.call(*CREATE)
     single.ok(*CREATE)
-    fill(Router(cluster.servers))
+    fill(Router(cluster.servers).ok)
     fill(single.ok)
     cluster.wait_until_replicas_have_all()
     vector = ["PARAMS", 2, "v", struct.pack("<f", 20.25), "DIALECT", 2]
@@ -126,7 +109,7 @@ def test_definitions_reach_every_node(options):
     first.call(*"FT.DICTADD words a b".split())
     for server in cluster.servers:
         equal(definitions(server), ([b"i", b"old"], [b"a", b"b"]))
-    fill(Router(cluster.servers))
+    fill(Router(cluster.servers).ok)
     kept = 60 - third.call("DBSIZE")
 
     third.terminate()
@@ -168,7 +151,7 @@ def test_synonyms_travel_without_the_definition(options):
     first.call(*"FT.ALIASADD alias i".split())
     first.call(*"FT.CREATE other PREFIX 1 other: SCHEMA n NUMERIC".split())
     first.call("FT.SYNUPDATE", "i", "large", *(f"{n:0500}" for n in range(200)))  # 100 KB
-    fill(Router(cluster.servers))
+    fill(Router(cluster.servers).ok)
 
     def state(server):
         return server.call("FT.SYNDUMP", "i"), server.call("FT._VERSIONS", "", 0)
@@ -236,7 +219,7 @@ def test_definitions_go_with_the_last_flush(options):
     cluster = Shards(options.server, search_timeout=0)
     primaries = first, second, third = list(cluster.servers)
     replica = cluster.add_replica(first)
-    route, defined = Router(cluster.servers), ([b"i"], [b"a"])
+    route, defined = Router(cluster.servers).ok, ([b"i"], [b"a"])
 
     def define():
         third.call(*CREATE)
@@ -255,7 +238,7 @@ def test_definitions_go_with_the_last_flush(options):
     primaries[0] = replica
     first.start()
     cluster.wait_until_agreed()
-    route = Router(cluster.servers)
+    route = Router(cluster.servers).ok
     fill(route)
     equal(third.call(*"FT.SEARCH i * LIMIT 0 0".split()), [60])
 
@@ -427,17 +410,17 @@ def check_random_query(rng, client, documents):
 def test_random_queries_while_slots_move(options):
     cluster, rng, tags, documents = Shards(options.server, search_timeout=0), random.Random(4), ["a", "b", "c"], {}
     cluster.source.call(*CREATE)
-    route = Router(cluster.servers)
+    router = Router(cluster.servers)
 
     def write():
         key = f"{{{rng.choice(tags)}}}{rng.randrange(60)}".encode()
         if rng.random() < 0.2:
-            equal(route("DEL", key), int(documents.pop(key, None) is not None))
+            equal(router.ok("DEL", key), int(documents.pop(key, None) is not None))
             return
         taken = {document["n"] for document in documents.values()}
         n = next(n for n in iter(lambda: rng.randrange(100_000), None) if n not in taken)
         documents[key] = {"text": " ".join(rng.sample(WORDS, 2)), "tag": rng.choice("abc"), "n": n}
-        route("HSET", key, *fields(documents[key]))
+        router.ok("HSET", key, *fields(documents[key]))
 
     for _ in range(300):
         write()
@@ -446,7 +429,7 @@ def test_random_queries_while_slots_move(options):
         moving = pool.submit(move_slots, cluster, tags, options.moves)
         while not moving.done():
             write()
-            check_random_query(rng, rng.choice(list(route.clients.values())), documents)
+            check_random_query(rng, router.connection(rng.choice(cluster.servers)), documents)
             queries += 1
         moving.result()
     print(f"{queries} queries during {options.moves} migrations")

@@ -6,6 +6,7 @@ import pytest
 
 from support.process import Server
 from support.resp import Error
+from support.router import Router
 from support.scenario import equal
 from support.search_model import check_random_query, create_command, random_write
 from support.shards import SLOT, Shards, ended_migration
@@ -50,23 +51,15 @@ def test_across_migrations(options):
     moving = [f"{{b}}{i}" for i in range(40)]
     others = [key for key in (f"doc:{i}" for i in range(60)) if key_slot(key) != SLOT]
     shards = Shards(options.server)
-    clients = {server.address: server.client() for server in shards.servers}
+    router = Router(shards.servers, chance)
     shards.source.call(*create_command("index", "HASH"))
-
-    def write(command):
-        client = chance.choice(list(clients.values()))
-        reply = client(*command)
-        while isinstance(reply, Error) and reply.code in ("MOVED", "ASK"):
-            client = clients[reply.split()[2].decode()]
-            reply = client.pipeline([("ASKING",) if reply.code == "ASK" else ("PING",), command])[1]
-        assert not isinstance(reply, Error), (command, reply)
 
     def write_and_query(rounds):
         for _ in range(rounds):
             for _ in range(3):
                 for command in random_write(chance, "HASH", documents, moving + others, renames=False):
-                    write(command)
-            check_random_query(chance, chance.choice(list(clients.values())), "index", documents)
+                    router.ok(*command)
+            check_random_query(chance, router.connection(chance.choice(shards.servers)), "index", documents)
 
     steps = max(options.rounds // 40, 1)
     write_and_query(4 * steps)
