@@ -1,4 +1,4 @@
-"""The datasets and commands of bench/stalls. The names give the sizes at --scale 1."""
+"""The table of bench/stalls: datasets, and the work that is measured on each. The names give the sizes at --scale 1."""
 
 import itertools
 import json
@@ -8,16 +8,21 @@ import struct
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property, partial
 
+from stall_probe import PLACEMENTS
 from support.cluster import nodes_seen_by
 from support.process import Server
+from support.repeaters import NUMBER, fill
 from support.resp import Client, Error, encode
 from support.slots import key_slot
 from support.wait import eventually
 
 Command = Sequence[object]
-Work = Callable[[], str]  # returns the first error, or an empty text
+Work = Callable[[], str | None]  # may return its first error
 PATIENCE_S = 900
+# The modes of bench/stalls: the default, --core and --sizes.
+TYPES, CORE, SIZES = "types", "core", "sizes"
 chance = random.Random(1)
 
 
@@ -35,10 +40,34 @@ def pipeline(port: int, commands: Iterable[Command]) -> Work:
     return send
 
 
+def sending(server: Server, command: Sequence[object]) -> Work:
+    """Encodes the command now. Its reply is dropped as it arrives, so that the client is faster than the server."""
+    end = b"end of the reply"
+    request = encode(command) + encode(["ECHO", end])
+
+    def send() -> None:
+        buffer, tail = bytearray(2**20), b""
+        with server.client(timeout_s=PATIENCE_S) as client:
+            client.send_raw(request)
+            while not tail.endswith(end + b"\r\n"):
+                count = client.socket.recv_into(buffer)
+                assert count > 0, f"{server} has closed the connection"
+                assert tail or not buffer.startswith((b"-", b"*0\r", b"$-1", b"+NOKEY")), (command[0], bytes(buffer[:100]))
+                tail = tail[-32:] + buffer[max(0, count - 32) : count]
+
+    return send
+
+
 @dataclass
 class Target:
     server: Server
     scale: float
+    elements: int  # for the datasets of --core and --sizes
+
+    @cached_property
+    def other(self) -> Server:
+        """An empty server."""
+        return Server(self.server.binary).start()
 
     def size(self, full: int) -> int:
         return max(1, int(full * self.scale))
@@ -65,6 +94,17 @@ class Case:
     prepare: Callable[[Target], Work]
     atomic: bool = False  # other clients have to wait, and only the cluster bus is served
     restarts: bool = False  # it starts a server itself, which --failover does not cover
+    modes: tuple[str, ...] = (TYPES,)
+    placement: str = "pinned"  # a key of PLACEMENTS, for --core
+    probes_other: bool = False  # --core measures the waits at Target.other
+    # For --sizes. In these texts, `{size}` is the number of elements, and `{reader}` the number of the client.
+    command: str = ""
+    before: str = ""  # restores the data for the command, and is not measured
+    write: str = ""  # for the measure `writes`. It keeps the size of the data.
+
+    def commands(self, size: int, reader: int = 0) -> list[list[str]]:
+        """The measured command is the last."""
+        return [text.format(size=size, reader=reader).split() for text in (self.before, self.command) if text]
 
 
 @dataclass
@@ -73,6 +113,11 @@ class Dataset:
     fill: Callable[[Target], None]
     cases: list[Case]
     shards: int = 1
+    is_snapshot: bool = False
+    most: int = 10**9  # elements with --sizes, so that large ones fit into memory
+
+    def label(self, case: Case) -> str:
+        return f"{self.name}: {case.name}" if self.name else case.name
 
 
 def sends(name: str, commands: Callable[[Target], Iterable[Command]], atomic: bool = False) -> Case:
@@ -121,7 +166,7 @@ def fill_texts(target: Target) -> None:
 def restart(target: Target) -> Work:
     target.server.call("SAVE")
 
-    def work() -> str:
+    def work() -> str | None:
         target.server.kill()
         return pipeline(target.server.start(PATIENCE_S).port, [COUNT_ALL, FIND_WORD])()
 
@@ -135,7 +180,7 @@ def add_replica(target: Target) -> Work:
     primary = Server(server.binary, server.directory, repl_diskless_sync_delay=0).start(PATIENCE_S)
     server.call("FLUSHALL")
 
-    def work() -> str:
+    def work() -> str | None:
         server.call("REPLICAOF", primary.host, primary.port)
         eventually(lambda: server.info("replication")["master_link_status"] == "up", PATIENCE_S)
         return pipeline(server.port, [COUNT_ALL, FIND_WORD, ("REPLICAOF", "NO", "ONE")])()
@@ -386,4 +431,175 @@ VECTOR_SET = Dataset("a vector set of 100,000", lambda t: t.load(vector_addition
     plain("DEL v"),
 ])  # fmt: skip
 
-DATASETS = [*SEARCH, *SERIES, JSON, SKETCHES, VECTOR_SET]
+
+# ---- core commands and snapshots. Their datasets have no names.
+
+BITMAP_BYTES_PER_ELEMENT = 16
+SNAPSHOT_BYTES_PER_ELEMENT = 64
+READERS = 4
+IDLE_CONSUMERS = 10_000
+
+
+def repeat(server: Server, command: Command, numbers: range) -> None:
+    """Sends the command once for each number, which takes the place of each #####."""
+    request = encode(command)
+    with server.client(timeout_s=PATIENCE_S) as client:
+        for i in numbers:
+            client.send_raw(request.replace(b"#####", b"%05d" % i))
+        for _ in numbers:
+            reply = client.read()
+            assert isinstance(reply, int) or reply == b"OK", reply
+
+
+def elements(command: str, pattern: str) -> Callable[[Target], None]:
+    """Each command adds a thousand elements, whose numbers take the place of @."""
+
+    def batch(count: int) -> Command:
+        return [*command.split(), *(word for i in range(count) for word in pattern.replace("@", f"{i:03}").split())]
+
+    def add(target: Target) -> None:
+        thousands, rest = divmod(target.elements, 1000)
+        repeat(target.server, batch(1000), range(thousands))
+        if rest:
+            repeat(target.server, batch(rest), range(thousands, thousands + 1))
+
+    return add
+
+
+def fill_sets(target: Target) -> None:
+    elements("SADD big", "m#####@")(target)
+    target.load(["COPY big second".split()])
+
+
+def fill_items(target: Target) -> None:
+    elements("SADD big", "#####@")(target)
+    repeat_for_each(target, f"HSET item:{NUMBER} price {NUMBER}", target.elements)
+
+
+def repeat_for_each(target: Target, command: str, count: int) -> None:
+    with target.server.client(timeout_s=PATIENCE_S) as client:
+        fill(client, [], command.split(), range(count))
+
+
+def entry(length: int) -> str:
+    return f"* body {'m' * length}"
+
+
+def fill_groups(idle_consumers: int, target: Target) -> None:
+    repeat_for_each(target, f"XADD big {entry(1000)}", target.elements)
+    target.load(("XGROUP", "CREATE", "big", f"group{reader}", 0) for reader in range(READERS))
+    repeat_for_each(target, f"XGROUP CREATECONSUMER big group0 idle{NUMBER}", idle_consumers)
+
+
+def fill_bitmap(factor: int, target: Target) -> None:
+    bitmap = random.Random(1).randbytes(BITMAP_BYTES_PER_ELEMENT * 1000) * max(1, factor * target.elements // 1000)
+    sending(target.server, ["SET", "big", bitmap])()
+
+
+def fill_values(value_bytes: int, target: Target) -> None:
+    chance = random.Random(1)
+    words = [bytes(chance.choices(b"abcdefghijklmnopqrstuvwxyz", k=7)) for _ in range(500)]
+    keys = max(1, min(target.elements, target.elements * SNAPSHOT_BYTES_PER_ELEMENT // value_bytes))
+    at_once = max(1, min(keys, 1000, 2**20 // value_bytes))
+    texts = (b" ".join(chance.choices(words, k=value_bytes // 8 + 1))[:value_bytes] for _ in range(at_once))
+    repeat(target.server, ["MSET", *(word for i, text in enumerate(texts) for word in (f"k#####{i:03}", text))], range(keys // at_once))
+
+
+def core(command: str, *modes: str, name: str = "", before: str = "", write: str = "") -> Case:
+    def prepare(target: Target) -> Work:
+        return sending(target.server, command.split())
+
+    return Case(name or f"`{command}`", prepare, modes=modes, command=command, before=before, write=write)
+
+
+def group_read(name: str, write: str = "") -> Case:
+    command = "XREADGROUP GROUP group{reader} consumer COUNT {size} STREAMS big >"
+    return core(command, SIZES, name=name, before="XGROUP SETID big group{reader} 0", write=write)
+
+
+def restore(target: Target) -> Work:
+    with target.server.client(timeout_s=PATIENCE_S) as client:
+        return sending(target.other, ["RESTORE", "big", 0, client.ok("DUMP", "big")])
+
+
+def migrate(options: list[str], target: Target) -> Work:
+    return sending(target.server, ["MIGRATE", target.other.host, target.other.port, "big", 0, PATIENCE_S * 1000, *options])
+
+
+def save(meanwhile: list[Command], target: Target) -> Work:
+    def work() -> None:
+        with target.server.client(timeout_s=PATIENCE_S) as client:
+            client.pipeline([["BGSAVE"], *meanwhile])
+            eventually(lambda: client.info("persistence")["rdb_bgsave_in_progress"] == "0", PATIENCE_S, "the save ends", 0.01)
+            assert client.info("persistence")["rdb_last_bgsave_status"] == "ok"
+
+    return work
+
+
+def synchronise(target: Target) -> Work:
+    """The work ends when the primary has made the snapshot. The replica's loading would dilute the percentile."""
+    server, other = target.server, target.other
+    eventually(lambda: server.info("replication")["connected_slaves"] == "0", what="the previous replica has gone")
+
+    def work() -> None:
+        with server.client(timeout_s=PATIENCE_S) as client:
+            other.call("REPLICAOF", server.host, server.port)
+            eventually(lambda: "wait_" not in client.info("replication").get("slave0", "wait_"), PATIENCE_S, "the snapshot begins", 0.01)
+            eventually(lambda: client.info("persistence")["rdb_bgsave_in_progress"] == "0", PATIENCE_S, "the snapshot ends", 0.01)
+
+    return work
+
+
+def snapshots(value_bytes: int) -> Dataset:
+    kinds: dict[str, Callable[[Target], Work]] = {"BGSAVE": partial(save, []), "full synchronisation": synchronise}
+    cases = [
+        Case(f"{kind}, values of {value_bytes:,} B, {where}", kinds[kind], modes=(CORE,), placement=where)
+        for kind in kinds
+        for where in PLACEMENTS
+    ]
+    return Dataset("", partial(fill_values, value_bytes), cases, is_snapshot=True)
+
+
+# A case that destroys the data is the last of its mode in its dataset.
+CORE_TYPES = [
+    Dataset("", elements("MSET", "k#####@ v"), [core("KEYS *", CORE)]),
+    Dataset("", fill_sets, [core("SMEMBERS big", CORE, SIZES), core("SINTER big second", CORE)]),
+    Dataset("", fill_items, [
+        core("KEYS item:*7", SIZES),
+        core("SORT big BY item:*->price STORE result", SIZES, before="DEL result"),
+    ]),
+    Dataset("", elements("RPUSH big", "1@#####"), [
+        core("LRANGE big 0 -1", CORE, SIZES),
+        core("LPOS big absent", SIZES),
+        core("SORT big", CORE),
+    ]),
+    Dataset("", elements("ZADD big", "34#####@000000 m#####@"), [  # These scores are also positions.
+        core("ZRANGE big 0 -1 WITHSCORES", CORE, SIZES, write="ZINCRBY big 1 m00000000"),
+        core("GEOSEARCH big FROMMEMBER m00000000 BYRADIUS 5000 km", CORE),
+        core("ZUNIONSTORE result 2 big big", CORE, SIZES, before="DEL result"),
+        core("ZREMRANGEBYRANK result 1 -2", SIZES, before="COPY big result REPLACE"),
+        core("ZREMRANGEBYRANK big 1 -2", CORE),
+    ]),
+    Dataset("", partial(fill_bitmap, 1), [core("BITCOUNT big", CORE), core("BITOP XOR result big big", CORE)]),
+    Dataset("", elements("HSET big", "f#####@ v@"), [
+        core("HGETALL big", CORE),
+        core("DUMP big", CORE),
+        Case("RESTORE of that hash", restore, modes=(CORE,), probes_other=True),
+        Case("MIGRATE of that hash, at the target", partial(migrate, ["COPY"]), modes=(CORE,), probes_other=True),
+        Case("MIGRATE of that hash, at the source", partial(migrate, []), modes=(CORE,)),
+    ]),
+    Dataset("", lambda t: repeat_for_each(t, f"XADD big {entry(6000)}", t.elements), [
+        core("XRANGE big - +", SIZES, name="XRANGE of 6 KB entries", write=f"XADD big MAXLEN {{size}} {entry(6000)}"),
+    ], most=25_000),
+    Dataset("", partial(fill_groups, 0), [
+        group_read("XREADGROUP of 1 KB entries", write=f"XADD big MAXLEN {{size}} {entry(1000)}"),
+    ], most=75_000),
+    Dataset("", partial(fill_groups, IDLE_CONSUMERS), [group_read(f"XREADGROUP beside {IDLE_CONSUMERS:,} idle consumers")], most=75_000),
+    Dataset("", partial(fill_bitmap, 8), [
+        Case("BGSAVE of a bitmap, with SETBIT", partial(save, [["SETBIT", "big", 0, bit] for bit in (0, 1)]), modes=(CORE,)),
+    ], is_snapshot=True),
+]  # fmt: skip
+
+
+def datasets(value_bytes: Iterable[int]) -> list[Dataset]:
+    return [*SEARCH, *SERIES, JSON, SKETCHES, VECTOR_SET, *CORE_TYPES, *map(snapshots, value_bytes)]

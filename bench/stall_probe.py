@@ -1,11 +1,12 @@
-"""The client whose waits `bench/stalls --core` reports: a small GET is due every 0.25 ms."""
+"""The clients whose waits bench/stalls reports. Each is a process, so that the work of the benchmark does not delay it."""
 
 import multiprocessing
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from support.process import Server
 from support.resp import encode
 
 INTERVAL_S = 0.00025
+LINGER_S = 0.05  # Freeing may follow a reply.
 CORES = os.sched_getaffinity(0)
 FIRST_CORE = {min(CORES)}
 OTHER_CORES = CORES - FIRST_CORE or CORES
@@ -39,6 +41,66 @@ class Waits:
     seconds: float = 0  # of the work
 
 
+@dataclass
+class Stall:
+    cpu_ms: float = 0
+    wait_ms: float = 0
+
+
+@contextmanager
+def probing(probe: Callable[[Connection], dict[str, float]], result: object) -> Iterator[None]:
+    """The probe sends a message when it is ready, and returns when it can read one. It returns the fields of `result`."""
+
+    def run() -> None:
+        with suppress(PermissionError):  # Then the probe's own wait for a processor counts too.
+            os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+        theirs.send(probe(theirs))
+
+    ours, theirs = multiprocessing.Pipe()
+    process = multiprocessing.get_context("fork").Process(target=run, daemon=True)
+    process.start()
+    theirs.close()
+    ours.recv()
+    yield
+    ours.send(None)
+    vars(result).update(ours.recv())
+    process.join()
+
+
+def loop_cpu_ms(pid: int) -> float:
+    """The kernel updates this when the thread sleeps and at each timer tick, so a difference can be one tick too large."""
+    with open(f"/proc/{pid}/task/{pid}/schedstat") as file:
+        return int(file.read().split()[0]) / 1e6
+
+
+def send_pings(server: Server, parent: Connection) -> dict[str, float]:
+    """It follows a server that restarts."""
+    longest = Stall()
+    parent.send(None)
+    while not parent.poll(0.001):
+        try:
+            with server.client(timeout_s=600) as client:
+                pid = int(client.info("server")["process_id"])
+                while not parent.poll(0.001):
+                    cpu_ms, began = loop_cpu_ms(pid), time.monotonic()
+                    client("PING")
+                    longest.cpu_ms = max(longest.cpu_ms, loop_cpu_ms(pid) - cpu_ms)
+                    longest.wait_ms = max(longest.wait_ms, (time.monotonic() - began) * 1000)
+        except OSError:
+            continue
+    return vars(longest)
+
+
+@contextmanager
+def probing_pings(server: Server) -> Iterator[Stall]:
+    """The result is filled in at the end."""
+    stall = Stall()
+    with probing(partial(send_pings, server), stall):
+        time.sleep(LINGER_S)
+        yield stall
+        time.sleep(LINGER_S)
+
+
 def tasks_of(pid: int) -> set[int]:
     return {int(task) for task in os.listdir(f"/proc/{pid}/task") + Path(f"/proc/{pid}/task/{pid}/children").read_text().split()}
 
@@ -49,9 +111,8 @@ def pin(tasks: set[int], cores: set[int]) -> None:
             os.sched_setaffinity(task, cores)
 
 
-def send_gets(server: Server, placement: Placement, parent: Connection) -> None:
-    with suppress(PermissionError):  # Then the probe's own wait for a processor counts too.
-        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+def send_gets(server: Server, placement: Placement, parent: Connection) -> dict[str, float]:
+    """A small GET is due every INTERVAL_S."""
     request, placed, waits = encode(["GET", "probe"]), {server.pid}, []
     with server.client(timeout_s=600) as client:
         client("PING")
@@ -75,25 +136,19 @@ def send_gets(server: Server, placement: Placement, parent: Connection) -> None:
                 placed = tasks
             due = max(due, time.monotonic())  # This delay is not the server's.
     waits.sort()
-    parent.send((waits[len(waits) * 99 // 100] * 1000, waits[-1] * 1000))
+    return {"p99_ms": waits[len(waits) * 99 // 100] * 1000, "longest_ms": waits[-1] * 1000}
 
 
 @contextmanager
-def probing_gets(server: Server, other: Server, placement: Placement, linger_s: float) -> Iterator[Waits]:
+def probing_gets(server: Server, other: Server, placement: Placement, linger_s: float = LINGER_S) -> Iterator[Waits]:
     """The result is filled in at the end. The probe goes on for `linger_s` after the work."""
     pin(tasks_of(other.pid) | {0}, placement.outside)
     pin(tasks_of(server.pid), placement.helpers)
     pin({server.pid}, placement.main_thread)
-    ours, theirs = multiprocessing.Pipe()
-    process = multiprocessing.get_context("fork").Process(target=send_gets, args=(server, placement, theirs), daemon=True)
-    process.start()
-    theirs.close()
-    ours.recv()
-    waits, began = Waits(), time.monotonic()
-    yield waits
-    waits.seconds = time.monotonic() - began
-    time.sleep(linger_s)
-    ours.send(None)
-    waits.p99_ms, waits.longest_ms = ours.recv()
-    process.join()
+    waits = Waits()
+    with probing(partial(send_gets, server, placement), waits):
+        began = time.monotonic()
+        yield waits
+        waits.seconds = time.monotonic() - began
+        time.sleep(linger_s)
     pin(tasks_of(server.pid) | tasks_of(other.pid) | {0}, CORES)
