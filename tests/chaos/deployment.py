@@ -10,7 +10,13 @@ from support.resp import ReplyError
 from support.slots import SLOTS, key_slot
 from support.wait import TimedOut
 
+from .history import Term
 from .node import NOT_YET, PATIENCE_S, Node, wait_for
+
+
+def agreed_part(entries):
+    """The part of CLUSTER NODES that must be the same on all nodes."""
+    return frozenset((entry.id, entry.primary_id, entry.range_text(), entry.config_epoch if entry.ranges else None) for entry in entries)
 
 
 class Deployment:
@@ -119,7 +125,7 @@ class Deployment:
         raise AssertionError(f"{replica} does not take over")
 
     def replace_dead_primary(self, dead):
-        wait_for(lambda: any(node.is_primary() for node in self.siblings(dead)), f"a replica of {dead} is elected")
+        return wait_for(lambda: next(filter(Node.is_primary, self.siblings(dead)), None), f"a replica of {dead} is elected")
 
     def wait_for_replicas(self, shard):
         primary = self.primary(shard)
@@ -240,6 +246,12 @@ class Cluster(Deployment):
     def myself(self, node):
         return next(entry for entry in self.view(node).values() if "myself" in entry.flags)
 
+    def term(self, primary):
+        return Term(primary, self.myself(primary).config_epoch)
+
+    def terms(self):
+        return [self.term(self.primary(shard)) for shard in self.shards]
+
     def owns(self, node, slot):
         return any(first <= slot <= last for first, last in self.myself(node).ranges)
 
@@ -282,8 +294,8 @@ class Cluster(Deployment):
                 return f"the cluster is down for {node}"
             if self.setup.all_voters and not {"cluster_voters:all", f"cluster_voters_count:{len(self.nodes)}"} <= set(info):
                 return f"{node} does not count all nodes as voters"
-            views.add(tuple(sorted((entry.id, entry.primary_id, entry.range_text()) for entry in entries)))
-        return None if len(views) == 1 else "the nodes disagree about slots or roles"
+            views.add(agreed_part(entries))
+        return None if len(views) == 1 else "the nodes disagree about slots, roles or epochs"
 
     def _describe(self, node):
         lines = node.call("CLUSTER", "NODES").decode().splitlines()

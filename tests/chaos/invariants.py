@@ -36,6 +36,8 @@ class Allowances:
 
     def __init__(self):
         self.excuses = []  # of history.py
+        self.expired_leases = []  # of history.py
+        self.unsure_tags = set()  # of history.py
         self.eviction = False  # keys with a TTL may be gone
         self.shifted_expiries = False  # MIGRATE sends the time to live, so the instant moves by the time that it takes
 
@@ -81,7 +83,7 @@ class Invariants:
         findings["a key that no client wrote has changed"] = self._changes_of_resting_keys(data, allowances)
         findings["a deleted key has returned"] = [f"{key} in database {database}" for database, key in self._deleted & data.keys()]
         keys = self._workload.take_history()
-        findings["the clients' history is broken"] = self._judge(keys, data, allowances.excuses)
+        findings["the clients' history is broken"] = self._judge(keys, data, allowances)
         if findings := {invariant: texts for invariant, texts in findings.items() if texts}:
             raise Violation(findings)
         self._previous = data
@@ -119,6 +121,20 @@ class Invariants:
             for node in self._deployment.nodes:
                 if node not in shard and (count := self._count_keys(node, slot)):
                     texts.append(f"{node} has {count} keys of slot {slot}")
+        return texts + [text for node in self._deployment.nodes for text in self._redirected_keys(node)]
+
+    def _redirected_keys(self, node):
+        """Finds the foreign keys of all other slots. `read_contents` skips them, because it cannot read them."""
+        texts = []
+        with node.client() as client:
+            client.ok("READONLY")
+            for database in range(self._setup.databases):
+                client.ok("SELECT", database)
+                # Only the slots of TAGS have many keys, and those were counted.
+                keys = [key for key in client.ok("KEYS", "*") if not key.startswith(tuple(tag.encode() for tag in TAGS))]
+                for key, reply in zip(keys, client.pipeline(("TYPE", key) for key in keys)):
+                    if isinstance(reply, Error):
+                        texts.append(f"{node} has {key.decode(errors='replace')} in database {database}, and replies {reply.decode()}")
         return texts
 
     def _count_keys(self, node, slot):
@@ -205,21 +221,21 @@ class Invariants:
                 before[place] = replace(old, expires_at_ms=new.expires_at_ms)
         return differences(before, "before", after, "after ")
 
-    def _judge(self, keys, data, excuses):
-        judge = Judge(keys, excuses)
-        texts = []
-        for key in keys:
+    def _judge(self, keys, data, allowances):
+        def read(key):
             value = data.get((key.database, key.name.encode()))
             if key.is_log:
-                texts += judge.violations(key, [int(number) for number in value.content[1]] if value else [])
-            else:
-                texts += judge.violations(key, int(value.content[1]) if value else None)
-        self.judged_writes += sum(len(key.writes) for key in keys)
+                return [int(number) for number in value.content[1]] if value else []
+            return int(value.content[1]) if value else None
+
+        judge = Judge(keys, allowances.excuses, allowances.expired_leases, allowances.unsure_tags)
+        texts = judge.all_violations(read)
+        self.judged_writes += sum(not write.is_read for key in keys for write in key.writes)
         self.excused_writes += judge.excused
         return texts
 
     def _delete(self, keys):
-        for tag in TAGS:
+        for tag in sorted({key.tag for key in keys}):
             commands = [command for key in keys if key.tag == tag for command in (("SELECT", key.database), ("DEL", key.name))]
 
             def deleted():

@@ -1,11 +1,13 @@
 """The clients of a run. They write at a fixed pace, through all events, and pause only while the invariants are checked."""
 
 import collections
+import contextlib
 import itertools
 import random
 import threading
 import time
 
+from support.background import Background
 from support.resp import Error
 from support.router import NotServed, Unknown
 from support.slots import SLOTS, key_slot
@@ -38,24 +40,21 @@ _CALL_AND_NAME_NODE = """#!lua
 return {redis.call(unpack(ARGV)), string.match(redis.call('INFO', 'server'), 'tcp_port:(%d+)')}"""
 
 
-class _Client(threading.Thread):
-    def __init__(self, workload, name, interval_s, proxy=False):
-        super().__init__(daemon=True)
+class _Client(Background):
+    def __init__(self, workload, name, interval_s, proxy=False, nodes=None):
+        super().__init__()
         self.workload, self._interval_s = workload, interval_s
         self.chance = random.Random(f"{workload.seed}:{name}")
-        self.router = CheckingRouter(workload.nodes, self.chance, proxy)
+        self.router = CheckingRouter(nodes or workload.nodes, self.chance, proxy)
         self.busy = threading.Lock()
-        self.error = None
 
-    def run(self):
-        try:
-            while self.workload.running.wait():
+    def work(self):
+        with contextlib.closing(self.router):
+            while not self.stopping.wait(self._interval_s):
+                self.workload.running.wait(0.2)
                 with self.busy:
                     if self.workload.running.is_set():
                         self.step()
-                time.sleep(self._interval_s)
-        except Exception as error:
-            self.error = error
 
 
 class _MixClient(_Client):
@@ -80,13 +79,13 @@ class _MixClient(_Client):
 
 
 class _HistoryClient(_Client):
-    """Records each of its writes, for history.py."""
+    """Records each of its requests, for history.py. Each of its tags has open keys."""
 
-    def __init__(self, workload, tag, proxy=False):
-        super().__init__(workload, f"history:{tag}{':proxy' * proxy}", 0.02 if proxy else 0.01, proxy)
-        self.tag, self.proxy = tag, proxy
-        self._numbers = itertools.count(10**9 if proxy else 1)  # they also name its keys
-        self.acknowledged = 0
+    def __init__(self, workload, number, tags, *, databases=1, proxy=False, nodes=None, only_logs=False, interval_s=0.01):
+        super().__init__(workload, f"history:{number}", interval_s, proxy, nodes)
+        self.tags, self.proxy, self._databases, self._only_logs = tags, proxy, databases, only_logs
+        self._numbers = itertools.count(number * 10**9 + 1)  # they also name its keys
+        self.acknowledged = self.failed = 0
         self.keys, self._open = [], []
 
     def take_keys(self):
@@ -94,29 +93,38 @@ class _HistoryClient(_Client):
         return keys
 
     def _key(self):
-        if len(self._open) < 6:
-            database = self.chance.randrange(min(2, self.workload.setup.databases))
-            self.keys.append(Key(f"{self.tag}history:{next(self._numbers)}", self.tag, database, is_log=len(self.keys) % 2 == 0))
+        if len(self._open) < 6 * len(self.tags):
+            tag, is_log = self.tags[len(self.keys) % len(self.tags)], self._only_logs or len(self.keys) % 2 == 0
+            self.keys.append(Key(f"{tag}history:{next(self._numbers)}", tag, self.chance.randrange(self._databases), is_log))
             self._open.append(self.keys[-1])
         return self.chance.choice(self._open)
 
+    def _draw(self, key):
+        """A request, and its command."""
+        now = self.workload.now()
+        if key.is_log:
+            write = Write(next(self._numbers), now)
+            return write, ["RPUSH", key.name, write.value]
+        if self.workload.reads and self.chance.random() < 0.2:
+            return Write(None, now, is_read=True), ["GET", key.name]
+        if self.chance.random() < 0.3:
+            return Write(None, now), ["GETDEL", key.name]
+        write = Write(next(self._numbers), now)
+        return write, ["SET", key.name, write.value, "GET"]
+
     def step(self):
         key = self._key()
-        write = Write(next(self._numbers) if key.is_log or self.chance.random() < 0.7 else None, self.workload.now())
-        if key.is_log:
-            command = ["RPUSH", key.name, write.value]
-        else:
-            command = ["GETDEL", key.name] if write.value is None else ["SET", key.name, write.value, "GET"]
+        write, command = self._draw(key)
         commands = self.chance.choice(([command], [command], [["MULTI"], command, ["EXEC"]], [["EVAL", CALL, 1, key.name, *command]]))
         if self.proxy:
             commands = [["EVAL", _CALL_AND_NAME_NODE, 1, key.name, *command]]
         try:
-            node, reply = self.router.request(self.tag, commands, key.database)
-        except NotServed:
-            return
-        except Unknown:
-            key.writes.append(write)
-            self._open.remove(key)
+            node, reply = self.router.request(key.tag, commands, key.database)
+        except (NotServed, Unknown) as failure:
+            self.failed += 1
+            if isinstance(failure, Unknown) and not write.is_read:
+                key.writes.append(write)
+                self._open.remove(key)
             return
         entry = node
         if self.proxy and isinstance(reply, list):
@@ -124,14 +132,16 @@ class _HistoryClient(_Client):
         reply = reply[0] if isinstance(reply, list) else reply
         if isinstance(reply, Error):
             assert reply.code in _REFUSALS, f"{node} answers {commands} with {reply}"
+            self.failed += 1
             return
         write.node, write.acknowledged = node, self.workload.now()
         write.found = None if key.is_log or reply is None else int(reply)
         key.writes.append(write)
+        if write.is_read:
+            return
         self.acknowledged += 1
         if self.chance.random() < 0.1:
-            replicas = 2 if self.workload.setup.declared else self.workload.setup.replicas  # the most that a shard may have
-            write.confirmed = self.router.request_at(entry, ["WAIT", replicas, 50]) == replicas
+            write.confirmed = self.router.request_at(entry, ["WAIT", self.workload.replicas, 50]) == self.workload.replicas
 
 
 class _QueryClient(_Client):
@@ -150,21 +160,32 @@ class _QueryClient(_Client):
             self.incomplete.append(f"{node} answers {query[0]} with {len(reply)} items at {self.workload.now():.3f}")
 
 
-class Workload:
-    def __init__(self, seed, setup, nodes, vocabulary):
-        self.seed, self.setup, self.nodes, self._vocabulary = seed, setup, nodes, vocabulary
+class RecordedWorkload:
+    """Only the clients whose history is judged. They need no Setup, so a scenario can use them with any cluster. They begin paused."""
+
+    def __init__(self, seed, nodes, replicas, databases=1, reads=True):
+        """`replicas` is the most that a shard may have. `reads` needs replicas that refuse a GET, as those of a cluster do."""
+        self.seed, self.nodes, self.replicas, self.reads = seed, nodes, replicas, reads
         self.running = threading.Event()
-        # The generators write one half of their keys. The other half is idle, and must come through an event unchanged.
-        self.active_half = "even"
         self._began = time.monotonic()
-        self._mixers = [_MixClient(self, tag, vocabulary, blocking) for tag in TAGS for blocking in (False, True)]
-        self._recorders = [_HistoryClient(self, tag) for tag in TAGS]
-        self._recorders += [_HistoryClient(self, tag, proxy=True) for tag in TAGS if setup.has_proxy_port]
-        self.residents_exist = False
-        self._reader = _QueryClient(self)
-        self._clients = [*self._mixers, *self._recorders, self._reader]
+        self._clients, self._recorders = [], []
+        self._regulars = {tag: self.add_recorder([tag], databases=databases) for tag in TAGS}
+
+    def _start(self, client):
+        self._clients.append(client)
+        client.start()
+        return client
+
+    def add_recorder(self, tags, **options):
+        """Starts one more client. Its history is judged also after its `end`."""
+        self._recorders.append(self._start(_HistoryClient(self, len(self._recorders), tags, **options)))
+        return self._recorders[-1]
+
+    def end(self):
         for client in self._clients:
-            client.start()
+            client.stopping.set()
+        for client in self._clients:
+            client.end()
 
     def now(self):
         """Seconds since the run began."""
@@ -185,26 +206,57 @@ class Workload:
             if client.error:
                 raise client.error
 
-    def switch_halves(self):
-        self.active_half = "odd" if self.active_half == "even" else "even"
-
     def wait_for_writes(self, count, tags=TAGS):
         """Waits until this many more writes are acknowledged in the slot of each tag."""
-        self._wait_for(count, [client for client in self._recorders if client.tag in tags and not client.proxy], "writes")
+        self.wait_for_clients(count, [self._regulars[tag] for tag in tags])
 
-    def wait_for_proxied_writes(self, count):
-        """All nodes must be reachable, because these clients stay with any one of them."""
-        self._wait_for(count, [client for client in self._recorders if client.proxy], "writes on proxy-port")
-
-    def _wait_for(self, count, clients, what):
+    def wait_for_clients(self, count, clients, what="writes"):
         for client, goal in [(client, client.acknowledged + count) for client in clients]:
             wait_for(
-                lambda: self._raise_errors() or client.acknowledged >= goal, f"slot {key_slot(client.tag)} accepts {what}", interval_s=0.02
+                lambda: self._raise_errors() or client.acknowledged >= goal,
+                f"slot {key_slot(client.tags[0])} accepts {what}",
+                interval_s=0.02,
             )
+
+    def failed_requests(self):
+        """The number of recorded requests that were refused, or got no reply."""
+        return sum(client.failed for client in self._recorders)
+
+    def history(self):
+        """The keys that have been recorded since `take_history`."""
+        return [key for client in self._recorders for key in client.keys]
 
     def take_history(self):
         """The recorded keys. The clients, which must be paused, go on with new ones."""
         return [key for client in self._recorders for key in client.take_keys()]
+
+
+class Workload(RecordedWorkload):
+    def __init__(self, seed, setup, nodes, vocabulary):
+        databases = min(2, setup.databases)
+        super().__init__(seed, nodes, 2 if setup.declared else setup.replicas, databases, reads=setup.cluster)
+        self.setup, self._vocabulary = setup, vocabulary
+        # The generators write one half of their keys. The other half is idle, and must come through an event unchanged.
+        self.active_half = "even"
+        self.residents_exist = False
+        self._mixers = [self._start(_MixClient(self, tag, vocabulary, blocking)) for tag in TAGS for blocking in (False, True)]
+        self._proxied = [
+            self.add_recorder([tag], databases=databases, proxy=True, interval_s=0.02)
+            for tag in TAGS
+            if setup.has_proxy_port and not setup.light
+        ]
+        self._reader = self._start(_QueryClient(self))
+
+    def keep_only_history(self):
+        for client in (*self._mixers, self._reader):
+            client.end()
+
+    def switch_halves(self):
+        self.active_half = "odd" if self.active_half == "even" else "even"
+
+    def wait_for_proxied_writes(self, count):
+        """All nodes must be reachable, because these clients stay with any one of them."""
+        self.wait_for_clients(count, self._proxied, "writes on proxy-port")
 
     def take_incomplete_queries(self):
         texts, self._reader.incomplete = self._reader.incomplete, []

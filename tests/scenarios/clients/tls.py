@@ -1,6 +1,7 @@
 """TLS on every link: clients with good and bad certificates, replication with Redis, clusters, and the way from plain to TLS."""
 
 import contextlib
+import functools
 import os
 import re
 import shutil
@@ -9,13 +10,15 @@ import ssl
 
 import pytest
 
+from chaos.history import Judge
+from chaos.workload import RecordedWorkload
 from support.all_types import link_is_up
 from support.certificates import Authority
 from support.cluster import Cluster
-from support.history import Recorder
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.resp import Client
+from support.router import Router
 from support.scenario import ROOT, contains, equal
 from support.slots import key_slot
 from support.wait import eventually
@@ -288,29 +291,35 @@ def steps_of_the_manual():
     return [re.findall(r"^ {7}(CONFIG .*)$", step, re.M) for step in steps]
 
 
+def read_key(router, key):
+    if key.is_log:
+        return [int(number) for number in router.ok("LRANGE", key.name, 0, -1)]
+    value = router.ok("GET", key.name)
+    return value and int(value)
+
+
 @pytest.mark.release
-def test_a_running_cluster_changes_to_tls(options):
+def test_a_running_cluster_changes_to_tls(options, request):
     authority = Authority()
     cluster = cluster_of_six(options.server)
     cluster.create()
     places = {server: authority.issue(f"node{number}") for number, server in enumerate(cluster.servers)}
     ports = {server: free_port() for server in cluster.servers}
-    recorder = Recorder([("127.0.0.1", server.port) for server in cluster.servers])
-    recorder.start()
+    workload = RecordedWorkload(1, cluster.servers, replicas=1)
+    request.addfinalizer(workload.end)
+    workload.resume()
     steps = steps_of_the_manual()
     equal([len(step) for step in steps], [1, 1, 1, 2])
     for step in steps[:3]:
         for server in cluster.servers:
             command = step[0].replace("/certificates/server.crt", places[server][0]).replace("/certificates/server.key", places[server][1])
             server.call(*command.replace("/certificates/ca.crt", authority.certificate).replace("6390", str(ports[server])).split())
-        done = recorder.acknowledged()
-        eventually(lambda: recorder.acknowledged() > done + 1000, 60, "clients write on")
+        workload.wait_for_writes(100)
         cluster.wait_until_agreed()
         cluster.wait_until_replicas_online()
-    equal(recorder.verify().violations, [])
-    counts = recorder.counts()
-    recorder.stop()
-    equal((counts["refused"], counts["unknown"]), (0, 0), "requests that failed meanwhile")
+    workload.pause()
+    equal(Judge(workload.take_history()).all_violations(functools.partial(read_key, Router(cluster.servers))), [])
+    equal(workload.failed_requests(), 0, "requests that failed meanwhile")
     for server in cluster.servers:
         with Client(ports[server], tls=authority.client(places[server])) as client:
             for command in steps[3]:
