@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from support.slots import key_slot
 from support.slow_disk import SlowDisks
 
-from . import bulk, faults, lasting, reshaping, shared
+from . import bulk, faults, lasting, partitions, process_faults, reshaping, shared
+from .episode import Episode
 from .migration import AtomicMove, KeyMove
 from .node import wait_for
 from .workload import TAGS
@@ -22,6 +23,7 @@ class Event:
     peers: str = "without"  # runs with Redis or Valkey: "without" them, "also" with them, or "only" with them
     declared: str = "also"  # the same for a declared shape. Its plan would undo some events, or change their shards meanwhile
     synchronous: bool = True  # False: it expects writes that synchronous replication would refuse
+    needs: object = None  # a further condition, as a function of the setup
 
     def fits(self, setup, isolated):
         return (
@@ -31,6 +33,7 @@ class Event:
             and (setup.elects or not self.elections)
             and (setup.cluster or not self.cluster_only)
             and (isolated or not self.isolation)
+            and (not self.needs or self.needs(setup))
         )
 
 
@@ -330,6 +333,16 @@ def _at(choose, fault):
     return lambda world: fault(world, getattr(world, choose)())
 
 
+def _episodes(kind, functions, **conditions):
+    """Each has the name of its function. A plan would change the shards meanwhile."""
+    return {
+        function.__name__.replace("_", "-"): Event(kind.event(function), cluster_only=True, declared="without", **conditions)
+        for function in functions
+    }
+
+
+PROCESS_FAULTS = _episodes(Episode, process_faults.EPISODES)
+PARTITIONS = _episodes(partitions.Partition, partitions.EPISODES, isolation=True, needs=partitions.fit)
 EVENTS = {
     "atomic-migration": Event(atomic_migration, cluster_only=True, peers="also"),
     "key-migration": Event(key_migration, cluster_only=True, peers="also"),
@@ -397,4 +410,6 @@ EVENTS = {
     "slots-move-together": Event(reshaping.slots_move_together, declared="only"),
     "drain": Event(reshaping.drain, declared="only"),
     "replicas-of-one-shard-die": Event(reshaping.replicas_of_one_shard_die, declared="only"),
+    **PROCESS_FAULTS,
+    **PARTITIONS,
 }

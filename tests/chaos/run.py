@@ -30,7 +30,7 @@ def parse_options():
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="default: a new one")
     parser.add_argument("--shape", choices=SHAPES, help="default: the seed decides")
     parser.add_argument("--set", nargs="+", action="extend", default=[], metavar="FIELD=NUMBER",
-                        help="fix a part of the setup: shards, replicas, spares, zones, megabits, hash_prefixes, io_threads, compacts, offloads or min_sync_replicas; `none` is allowed too")  # fmt: skip
+                        help="fix a part of the setup: shards, replicas, spares, zones, megabits, hash_prefixes, io_threads, compacts, tiers, offloads, light or min_sync_replicas; `none` is allowed too")  # fmt: skip
     parser.add_argument("--peer", choices=PEER_VARIABLES, help="some nodes are Redis 8 ($TESSERA_REDIS_8) or Valkey 9 ($TESSERA_VALKEY)")
     parser.add_argument("--full", choices=full.ROLES, help="a cluster with full memory and hard limits; it has events of its own")
     parser.add_argument("--maxmemory-mb", type=int, default=16, help="of each node, with --full")
@@ -77,7 +77,8 @@ def report(world, options, error, logs):
         node.kill()
         shutil.copytree(node.directory, os.path.join(kept, node.name), ignore=shutil.ignore_patterns("ballast"), dirs_exist_ok=True)
         print(f"--- the end of the log of {node} ---", *node.log().splitlines()[-12:], sep="\n")
-    repeat = [sys.argv[0], "--server", options.server, "--seed", options.seed]
+    variables = [f"{name}={os.environ[name]}" for name in ("TESSERA_TEST_NODE_TIMEOUT_MS",) if name in os.environ]
+    repeat = [*variables, sys.argv[0], "--server", options.server, "--seed", options.seed]
     repeat += ["--shape", options.shape] if options.shape else []
     repeat += ["--set", *options.set] if options.set else []
     repeat += ["--peer", options.peer] if options.peer else []

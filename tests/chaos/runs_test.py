@@ -1,4 +1,4 @@
-"""Runs of tests/chaos-run. Together, the short ones have every event once."""
+"""Runs of tests/chaos-run. Together, the short ones have every event once, but only some of the episodes."""
 
 import itertools
 import os
@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from chaos.events import EVENTS
+from chaos.events import EVENTS, PARTITIONS, PROCESS_FAULTS
 from chaos.run import SKIPPED
 from support.builds import build
 from support.scenario import ROOT, Skip
@@ -18,9 +18,10 @@ SETTINGS = {
     "rounds": 3,  # events in each run of a long form, and under ThreadSanitizer
     "seconds": None,  # no run begins after this time
 }
-BRIEF_EVENTS = " ".join(name for name in EVENTS if not name.startswith("lasting-"))
+SINGLE_EVENTS = [name for name in EVENTS if name not in PROCESS_FAULTS | PARTITIONS]
+BRIEF_EVENTS = " ".join(name for name in SINGLE_EVENTS if not name.startswith("lasting-"))
 RUNS = {
-    "cluster": "--seed 4 --shape cluster --set min_sync_replicas=none",
+    "cluster": f"--seed 4 --shape cluster --set min_sync_replicas=none --events {' '.join(SINGLE_EVENTS)}",
     "declared": "--seed 1 --shape declared --set shards=3 replicas=1 spares=2 min_sync_replicas=1 hash_prefixes=1"
     " --events change-of-shape lost-replica-in-shrink drain backup-and-restore copy-through-failover",
     "standalone": f"--seed 2 --shape standalone --events {BRIEF_EVENTS} lasting-hung-disk",
@@ -29,6 +30,22 @@ RUNS = {
     "hosts": "--seed 5 --shape cluster --set shards=5 replicas=1 --events lost-host",
     "redis": "--seed 10 --shape cluster --peer redis",
     "valkey": "--seed 10 --shape cluster --peer valkey",
+}
+# Episodes run on plain nodes, because stress options would multiply their CPU time.
+PLAIN_CLUSTER = "--shape cluster --set replicas=1 min_sync_replicas=none compacts=0 tiers=0 offloads=0"
+# For each kind: its node timeout in ms, all its episodes, and those that differ most.
+EPISODES = {
+    "process_faults": (
+        2500,
+        PROCESS_FAULTS,
+        "primary-and-replica-die deaths-in-rewrite-and-start primary-dies-in-first-sync target-dies-in-reshard death-in-manual-failover"
+        " primary-freezes-until-replaced",
+    ),
+    "partitions": (
+        3000,
+        PARTITIONS,
+        "primary-alone equal-halves three-sides primary-cannot-send two-primaries-apart distant-and-lossy-network",
+    ),
 }
 FULL_RUNS = {
     "cache": "--seed 1 --events stuck-clients slow-saves atomic-migration",
@@ -58,6 +75,29 @@ def check(done):
 @pytest.mark.timed
 def test_run(options, name):
     check(run(options, RUNS[name]))
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("kind", ["process_faults", pytest.param("partitions", marks=pytest.mark.timed)])
+def test_episodes(options, monkeypatch, kind):
+    node_timeout_ms, _, few = EPISODES[kind]
+    monkeypatch.setenv("TESSERA_TEST_NODE_TIMEOUT_MS", str(node_timeout_ms))
+    check(run(options, f"--seed 11 {PLAIN_CLUSTER} light=1 --events {few}"))
+
+
+@pytest.mark.seeded
+@pytest.mark.long_only
+@pytest.mark.parametrize(
+    "kind",
+    [
+        pytest.param("process_faults", marks=pytest.mark.long_form(60, rounds=200)),
+        pytest.param("partitions", marks=pytest.mark.long_form(60, rounds=100)),
+    ],
+)
+def test_many_episodes(options, monkeypatch, kind):
+    node_timeout_ms, episodes, _ = EPISODES[kind]
+    monkeypatch.setenv("TESSERA_TEST_NODE_TIMEOUT_MS", str(node_timeout_ms))
+    check(run(options, f"--seed {options.seed} {PLAIN_CLUSTER} --events {' '.join(episodes)} --rounds {options.rounds}"))
 
 
 @pytest.mark.release
@@ -98,7 +138,7 @@ def test_many_events_with_all_voters(options):
 
 
 @pytest.mark.heavy("memory")
-@pytest.mark.long_form(30, rounds=len(EVENTS))
+@pytest.mark.long_form(30, rounds=len(SINGLE_EVENTS))
 @pytest.mark.parametrize("name", ["cluster", "standalone"])
 @pytest.mark.parametrize("offloads", [pytest.param(0, marks=pytest.mark.long_only), 1])
 def test_run_under_thread_sanitizer(options, monkeypatch, name, offloads):

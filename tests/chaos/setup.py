@@ -49,6 +49,7 @@ class Setup:
     min_sync_replicas: int = None  # None: replication is asynchronous
     megabits: int = None  # of each node's link; None: unlimited
     hash_prefixes: bool = False  # most keys get their slots from HASH_PREFIX
+    light: bool = False  # during the events only the history is written, and files are loaded only at the end
     options: dict = field(default_factory=dict)
 
     @classmethod
@@ -143,7 +144,7 @@ class Setup:
             f"hash prefixes {HASH_PREFIX if self.hash_prefixes else None}, "
             f"{self.security}, {'TLS' if self.tls else 'no TLS'}, io-threads {self.io_threads}, search-workers {self.search_workers}, "
             f"{'constant' if self.compacts else 'normal'} compaction, values {'on disk' if self.tiers else 'in memory'}, "
-            f"{'all' if self.offloads else 'long'} commands offloaded, {options}"
+            f"{'all' if self.offloads else 'long'} commands offloaded, {'light' if self.light else 'full'} workload, {options}"
         )
 
     def data_options(self):

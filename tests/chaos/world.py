@@ -45,13 +45,15 @@ class World:
         self.allowances = Allowances()
         self.record = []
         self._touched = []
-        self._checked_at = 0.0
+        self.checked_at = 0.0
         self._bank = None
 
     def start(self):
         self.deployment.start()
         self.workload.resume()
         self.workload.wait_for_writes(100)
+        if self.setup.light:
+            self.workload.keep_only_history()
         self.check()
 
     def play(self, number, name, event):
@@ -65,11 +67,11 @@ class World:
 
     def finish(self):
         """Returns a summary."""
-        with contextlib.suppress(TimedOut):
-            wait_for(lambda: not self.workload.generators_without_success(), "")
-        assert not (missing := self.workload.generators_without_success()), f"these generators never succeeded: {missing}"
-        self._touched = list(self.deployment.nodes)
-        self.check()
+        if not self.setup.light:
+            with contextlib.suppress(TimedOut):
+                wait_for(lambda: not self.workload.generators_without_success(), "")
+            assert not (missing := self.workload.generators_without_success()), f"these generators never succeeded: {missing}"
+        self.check(loaded=self.deployment.nodes)
         self.workload.pause()
         succeeded, invariants = self.workload.succeeded(), self.invariants
         return (
@@ -89,15 +91,18 @@ class World:
         self.record.append(f"{datetime.datetime.now():%H:%M:%S.%f}"[:-3] + f" {self.now():8.3f}  {indent}{text.format(*nodes)}")
         print(self.record[-1], flush=True)
 
-    def check(self):
+    def check(self, loaded=()):
+        """It loads the files of the shards of these nodes, and of those that the event has concerned."""
         self.deployment.settle()
         self.workload.wait_for_writes(10)
         self.workload.wait_for_proxied_writes(2)
         self._close_bank()
         self.workload.pause()
+        if self.network:
+            wait_for(self.network.has_delivered_all, "the requests of closed connections have arrived")
         self.deployment.settle()
-        self.invariants.check(self.allowances, self._touched)
-        self.allowances, self._touched, self._checked_at = Allowances(), [], self.workload.now()
+        self.invariants.check(self.allowances, loaded if self.setup.light else [*loaded, *self._touched])
+        self.allowances, self._touched, self.checked_at = Allowances(), [], self.workload.now()
         self.workload.switch_halves()
         self.workload.resume()
 
@@ -105,7 +110,7 @@ class World:
         def connect(chance):
             return chance.choice(self.deployment.nodes).client(proxy=True, timeout_s=10)
 
-        if self.setup.has_proxy_port:
+        if self.setup.has_proxy_port and not self.setup.light:
             self._bank = Bank(connect, tellers=2, pause_s=0.05, name=name, tags=[*TAGS, "", ""])
             self._bank.open()
 
@@ -114,7 +119,7 @@ class World:
         if bank is None:
             return
         # An excused loss may be one shard's part of a transfer.
-        if self.allowances.excuses:
+        if self.allowances.excuses or self.allowances.unsure_tags:
             bank.close()
         else:
             bank.goes_on(1)
@@ -127,7 +132,7 @@ class World:
     def excuse_unreplicated_writes(self, node):
         """To be called when a node that could not reach its replicas has stopped acknowledging writes."""
         if not self.setup.synchronous:
-            self.allowances.excuses.append(Excuse(node, self._checked_at, self.workload.now()))
+            self.allowances.excuses.append(Excuse(node, self.checked_at, self.workload.now()))
 
     # What events choose from. A primary is drawn by way of a slot that is being written, because other shards are idle.
 

@@ -170,6 +170,10 @@ class Network:
         for host in self.hosts:
             run(["ip", "link", "set", host.port, "up"])
 
+    def has_delivered_all(self):
+        """After a fault, the kernel goes on sending what this program wrote to a connection that it has closed since."""
+        return not run(["ss", "--no-header", "--tcp", "--numeric", "state", "fin-wait-1"])
+
     def renumber(self, numbers):
         """Other addresses for all hosts, and for this program, on `subnet`; without faults only."""
         for words in ("addr flush dev br0", "neigh flush all", f"addr add {self.subnet}.254/24 dev br0"):
