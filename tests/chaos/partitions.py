@@ -55,9 +55,16 @@ class Partition(Episode):
         text = f"delay the packets of {{}} by {delay_ms} ms, with a jitter of {jitter_ms} ms"
         self.change(text, [node], self.network.delay, node.place, delay_ms, jitter_ms)
 
+    def _may_serve_again(self, nodes):
+        for node in self._stopped.keys() & nodes:
+            self.world.allowances.expired_leases.append(ExpiredLease(node, self._stopped.pop(node), self.world.now()))
+
+    def join(self, nodes):
+        self._may_serve_again(nodes)
+        self.change("join " + ", ".join("{}" for _ in nodes), nodes, self.network.join, [node.place for node in nodes])
+
     def heal(self):
-        self.world.allowances.expired_leases += [ExpiredLease(node, since, self.world.now()) for node, since in self._stopped.items()]
-        self._stopped = {}
+        self._may_serve_again(self.nodes)
         self.change("heal the network", [], self.network.heal)
 
     # What must follow
@@ -151,9 +158,8 @@ def three_sides(e):
 
 def three_sides_join_in_turn(e):
     a, b, c = e.primaries
-    first, second, third = _three_sides(e)
-    e.heal()
-    e.split(first, second + third)
+    _, second, third = _three_sides(e)
+    e.join(second + third)
     e.must_be_replaced(a)
     e.must_go_on(b, c)
 
@@ -175,7 +181,8 @@ def primary_cannot_receive(e):
 
 def primary_gets_resets(e):
     def refuse(primary, others):
-        for other in others:
+        # The replica comes last. Otherwise a synchronous primary would remove it from the in-sync set, and have no successor.
+        for other in sorted(others, key=lambda other: other in e.deployment.shard_of(primary)):
             e.change("reset the connections between {} and {}", [primary, other], e.network.refuse, primary.place, other.place)
 
     _primary_loses_majority(e, refuse)

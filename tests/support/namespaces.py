@@ -112,6 +112,11 @@ class Network:
         """Hosts of different groups neither hear nor reach one another; a host or client in no group is with everybody."""
         self.cut((a, b) for x in groups for y in groups if x is not y for a in x for b in y)
 
+    def join(self, hosts):
+        """Ends the cuts among these hosts. All other faults go on without a gap."""
+        inside = {_address(host) for host in hosts}
+        self._rules({pair for pair in self._cut if not inside.issuperset(pair)}, self._lossy)
+
     def refuse(self, a, b):
         """Connections between the two are reset at once, in both directions."""
         for here, there in ((a, b), (b, a)):
