@@ -20,7 +20,7 @@ PLAIN = {"replicas": 1, "min_sync_replicas": None, "compacts": False, "tiers": F
 def failure_of(options, shape, plant):
     """Runs `plant` as the only event. It returns the texts that the failure must contain."""
     expected = []
-    setup = Setup.draw(11, options.server, shape, peer=None, loose_streams=False, fixed=PLAIN)
+    setup = Setup.draw(11, options.server, shape, peer=None, fixed=PLAIN)
     world = World(11, setup, temporary_directory(), isolated=False)
     try:
         with pytest.raises(Violation) as failure:

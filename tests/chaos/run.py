@@ -38,9 +38,6 @@ def parse_options():
         "--events", nargs="+", metavar="EVENT", help=f"default: all of {', '.join(EVENTS)}; with --full, {', '.join(full.FULL_EVENTS)}"
     )
     parser.add_argument("--rounds", type=int, help="number of events; default: each once. None comes again before all have come")
-    parser.add_argument(
-        "--loose-streams", action="store_true", help="for older versions: do not compare idle consumers, delivery counts and times"
-    )
     parser.add_argument("--logs", help="folder that keeps the logs and files of a failed run (default: a new one)")
     options = parser.parse_args()
     if options.full and (options.shape or options.peer):
@@ -82,7 +79,6 @@ def report(world, options, error, logs):
     repeat += ["--shape", options.shape] if options.shape else []
     repeat += ["--set", *options.set] if options.set else []
     repeat += ["--peer", options.peer] if options.peer else []
-    repeat += ["--loose-streams"] if options.loose_streams else []
     repeat += ["--rounds", options.rounds] if options.rounds else []
     repeat += ["--events", *options.events] if options.events else []
     repeat += ["--full", options.full, "--maxmemory-mb", options.maxmemory_mb] if options.full else []
@@ -113,7 +109,7 @@ def run(options):
     options.server = resolve(options.server)
     fixed = {name: None if value == "none" else int(value) for name, value in (word.split("=") for word in options.set)}
     shape, events = "cluster" if options.full else options.shape, options.known_events
-    setup = Setup.draw(options.seed, options.server, shape, options.peer, options.loose_streams, fixed)
+    setup = Setup.draw(options.seed, options.server, shape, options.peer, fixed)
     if options.full:
         full.adapt(setup, options.full, options.maxmemory_mb << 20)
     names = [name for name in options.events or events if events[name].fits(setup, not no_isolation)]

@@ -53,7 +53,7 @@ class Setup:
     options: dict = field(default_factory=dict)
 
     @classmethod
-    def draw(cls, seed, server, shape, peer, loose_streams, fixed):
+    def draw(cls, seed, server, shape, peer, fixed):
         """`shape` may be None. `fixed` has values of fields that are not to be drawn."""
         chance = random.Random(f"{seed}:setup")
         shape = shape or random.Random(f"{seed}:shape").choice(("cluster", "standalone") if peer else (*SHAPES, "declared"))
@@ -64,7 +64,7 @@ class Setup:
             all_voters=shape == "all-voters",
             group=shape == "group",
             peer=peer,
-            exact_streams=not (peer or loose_streams),
+            exact_streams=not peer,
             replicas=chance.choice((1, 1, 1, 2) if cluster else (2,) if shape == "group" else (1, 2)),
             # Redis has one database in a cluster. Valkey 9.1 confuses them in what it sends to its replicas during an import.
             databases=1 if cluster and peer else DATABASES,
