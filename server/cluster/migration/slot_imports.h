@@ -97,6 +97,7 @@ class SlotImports final : public store::ChangeObserver {
   void Cron();
   void SlotMapChanged();
   const cluster::SlotSet& foreign() const { return foreign_; }
+  bool IsImporting(cluster::Slot slot) const { return foreign_[slot] && !IsDropping(cluster::SlotSet().set(slot)); }
   // Of the jobs that drop the keys of foreign slots in the background.
   struct DropStatistics {
     uint64_t started() const { return running + completed + cancelled; }

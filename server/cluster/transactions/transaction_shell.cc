@@ -11,6 +11,7 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/cluster/cluster_shell.h"
+#include "server/cluster/migration/slot_imports.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/transactions/preview.h"
 #include "server/config/config.h"
@@ -23,6 +24,7 @@
 #include "server/execution/offload/slice_scheduler.h"
 #include "server/execution/server_state.h"
 #include "server/records/log.h"
+#include "server/rows/request_keys.h"
 #include "server/store/compressed_values.h"
 
 namespace tessera::transactions {
@@ -231,11 +233,13 @@ void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& write
   const protocol::OutputBuffer::Mark before = session.out.End();
   const bool was_full = session.link->OutputFull();
   const uint64_t errors = writer.error_count();
+  const int db = session.db;
   if (const CommandRow* row = ExecutableRow(services_.commands.FindInLog(argv), argv.size())) {
     services_.unit.set_repeats_effect(is_effect);
     const int64_t now_ms = is_effect ? TimeOfEffect(*row, services_.keyspace.now_ms()) : services_.keyspace.now_ms();
     services_.dispatcher.CallNested({session, session, writer}, *row, argv, now_ms);
     services_.unit.set_repeats_effect(false);
+    if (row->can_write()) DeleteKeysOfLostSlots(*row, argv, db);
     services_.scheduler.KeepAlive();
   } else {
     writer.Error(UnknownCommandText(argv.first(1)));
@@ -243,6 +247,25 @@ void TransactionShell::RunCommand(Session& session, protocol::ReplyWriter& write
   if (is_effect || was_full) session.out.Truncate(before);
   if (is_effect && writer.error_count() != errors)
     log::Warning("An effect of a transaction across slots has failed with {}", writer.last_error_code());
+}
+
+bool TransactionShell::IsLost(cluster::Slot slot) const {
+  const cluster::Core& core = services_.cluster->core();
+  const cluster::NodeView* owner = core.OwnerOf(slot);
+  if (owner == nullptr || owner == &core.me()) return false;
+  const bool arrives_key_by_key = core.ImportingFrom(slot) != nullptr || core.in_sync().arriving[slot];
+  return !arrives_key_by_key && !services_.cluster->imports().IsImporting(slot);
+}
+
+// A promoted replica may have missed both the commit of prepared work and a later migration of one of its slots. The
+// work must still run for the other slots, but a key that it left in that slot would stay here for ever.
+void TransactionShell::DeleteKeysOfLostSlots(const CommandRow& row, Argv argv, int db) {
+  store::Keyspace& keyspace = services_.keyspace;
+  for (const RequestKey& key : RequestKeys(row, argv, db, keyspace.database_count())) {
+    if (!IsLost(keyspace.SlotOf(key.name)) || !keyspace.db(key.db).Erase(key.name)) continue;
+    const std::string_view command[] = {"DEL", key.name};
+    services_.unit.Propagate(key.db, command);
+  }
 }
 
 // ---- other commands

@@ -97,6 +97,8 @@ class TransactionShell final : private Participant::Host {
   // Returns false if the reply would exceed `bytes_left`.
   bool Fetch(CommandContext& ctx, bool yields, size_t& bytes_left);
   void RunCommand(Session& session, protocol::ReplyWriter& writer, Argv argv, bool is_effect);
+  bool IsLost(cluster::Slot slot) const;
+  void DeleteKeysOfLostSlots(const CommandRow& row, Argv argv, int db);
   void Cron();
   void Propagate(Argv command);
   bool MayWrite() const;

@@ -1,6 +1,7 @@
 """Commands with keys of several shards: what waits for their locks, their limits, and how they block.
 tests/compat/cross_slot_test.py compares their replies with those of one server."""
 
+import itertools
 import shutil
 
 import pytest
@@ -81,6 +82,25 @@ def test_prepared_work_survives_a_restart(options, rewritten):
 
 
 @pytest.mark.sanitized
+def test_prepared_work_leaves_no_key_in_a_slot_that_has_moved(options):
+    """The same happens to a promoted replica that has missed both the commit and the migration."""
+    halted = Halted(options.server, appendonly="yes", appendfsync="always")
+    decider, prepared, _ = halted.servers
+    kept = halted.keys[1]
+    moved = next(key for key in map("m{}".format, itertools.count()) if key_slot(key) == key_slot(kept) + 1)
+    halted.begin("MSET", *(word for key in (*halted.keys, moved) for word in (key, "new")))
+    prepared.kill()
+    halted.pause.close()
+    eventually(lambda: decider.info().get("db0", "").startswith("keys=1,"), 60, "the transaction is decided")
+    decider.call("CLUSTER", "SETSLOT", key_slot(moved), "IMPORTING", halted.ids[1])
+    decider.call("CLUSTER", "SETSLOT", key_slot(moved), "NODE", halted.ids[0])
+    prepared.start()
+    eventually(lambda: prepared.client()("GET", kept) == b"new", 60, "the work is applied")
+    equal(prepared.call("KEYS", "*"), [kept.encode()])
+    prepared.kill()
+    equal(prepared.start().call("CLUSTER", "COUNTKEYSINSLOT", key_slot(moved)), 0, "after the AOF is loaded")
+
+
 def test_the_shards_abort_without_the_entry_node(options):
     halted = Halted(options.server)
     halted.begin_mset("new")
