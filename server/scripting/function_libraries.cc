@@ -74,13 +74,14 @@ void FunctionLibraries::Release(FunctionLibrary& library) {
   library.chunk.Release();
 }
 
-std::string FunctionLibraries::Compile(std::string_view code, FunctionLibrary* library) {
+std::string FunctionLibraries::Compile(std::string_view code, FunctionLibrary* library, bool is_stored) {
   std::string error;
   if (NameOf(code, &error).empty()) return error;
   library->chunk = interpreter_->Compile(code.substr(code.find('\n')), &error);
   if (!library->chunk) return "ERR Error compiling function: " + error;
   {
-    const RunningScript::Loading loading(running_);
+    using Loading = RunningScript::Loading;
+    const Loading loading(running_, is_stored ? Loading::kStoredCodeUs : Loading::kNewCodeUs);
     error = interpreter_->LoadLibrary(library->chunk.reference, &library->functions);
   }
   if (!error.empty()) {
@@ -172,7 +173,7 @@ void FunctionLibraries::CompileAll() {
   if (uncompiled_.empty()) return;
   for (const std::string& name : std::exchange(uncompiled_, {})) {
     FunctionLibrary& library = libraries_.at(name);
-    if (std::string error = Compile(*library.code, &library); !error.empty()) {
+    if (std::string error = Compile(*library.code, &library, /*is_stored=*/true); !error.empty()) {
       log::Warning("The function library {} is kept, but cannot be used: {}", ShownName(name), error);
       unusable_[name] = std::move(error);
     }
@@ -209,7 +210,8 @@ std::string FunctionLibraries::Add(const std::vector<std::string>& codes, Presen
     if (added.contains(name)) return refuse(fmt::format("ERR Library '{}' already exists", name));
     FunctionLibrary& library = added[name];
     library.name = name;
-    if (const std::string error = Compile(code, &library); !error.empty() && unusable == Unusable::kRefuse)
+    const bool is_stored = unusable != Unusable::kRefuse;
+    if (const std::string error = Compile(code, &library, is_stored); !error.empty() && !is_stored)
       return refuse(error);
     if (!present.flush && !present.replace && libraries_.contains(name))
       return refuse(fmt::format("ERR Library {} already exists", name));

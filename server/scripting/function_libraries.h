@@ -80,7 +80,7 @@ class FunctionLibraries {
   using Libraries = std::map<std::string, FunctionLibrary, std::less<>>;
   const scripting::RegisteredFunction* Find(std::string_view name);
   // Fills in the chunk and the functions. Returns the error, or an empty text.
-  std::string Compile(std::string_view code, FunctionLibrary* library);
+  std::string Compile(std::string_view code, FunctionLibrary* library, bool is_stored);
   // The error if a function of `added` has the name of a function in another library that will stay.
   std::string FindNameConflict(const Libraries& added, bool flush) const;
   // Adds the library to the dataset, in place of one with the same name.

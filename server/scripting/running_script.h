@@ -97,14 +97,17 @@ class RunningScript final : public scripting::ScriptHost, private ScriptState {
   // A library is being loaded: it must not take long.
   class Loading {
    public:
-    explicit Loading(RunningScript& running) : running_(running) {
-      running_.loading_until_us_ = MonotonicUs() + kLoadUs;
+    static constexpr int64_t kNewCodeUs = 500'000;
+    // Stored code has passed that limit once. A machine that is busy now must not make it unusable.
+    static constexpr int64_t kStoredCodeUs = 10'000'000;
+
+    explicit Loading(RunningScript& running, int64_t limit_us = kNewCodeUs) : running_(running) {
+      running_.loading_until_us_ = MonotonicUs() + limit_us;
     }
     ~Loading() { running_.loading_until_us_ = 0; }
     Loading(const Loading&) = delete;
 
    private:
-    static constexpr int64_t kLoadUs = 500'000;
     RunningScript& running_;
   };
 

@@ -3,6 +3,7 @@
 import hashlib
 import os
 import struct
+import time
 from pathlib import Path
 
 import pytest
@@ -86,6 +87,19 @@ def test_from_an_rdb_file(options):
     server.start()
     eventually(lambda: WARNING in server.log(), 30, "the warning")
     check_survives_and_is_repaired(server)
+
+
+@pytest.mark.extended
+def test_a_stall_at_the_start_makes_no_library_unusable(options):
+    server = Server(options.server)
+    Path(server.path("dump.rdb")).write_bytes(make_file(record(PLAIN + "\nfor i = 1, 4e7 do end")))
+    server.launch()
+    eventually(lambda: "DB loaded" in server.log(), 60, "the libraries are being compiled", interval_s=0.005)
+    server.stop()
+    time.sleep(0.6)  # longer than FUNCTION LOAD may take
+    server.cont()
+    server.wait_until_ready()
+    equal(server.call("FCALL", "plain", 0), 2)
 
 
 def test_from_the_commands_of_an_aof(options):
