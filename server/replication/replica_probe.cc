@@ -15,7 +15,7 @@ class ReplicaProbe final : public PeerCall {
  public:
   ReplicaProbe(PeerClient& peers, PeerAddress replica, std::function<void(ProbedReplica)> done)
       : peers_(peers), replica_(std::move(replica)), done_(std::move(done)) {
-    Send({{"INFO", "server"}, {"COMMAND", "INFO", "HPEXPIREAT"}}, &ReplicaProbe::OnDescription);
+    Send({{"INFO"}, {"COMMAND", "INFO", "HPEXPIREAT"}}, &ReplicaProbe::OnDescription);
   }
 
  private:
@@ -30,17 +30,22 @@ class ReplicaProbe final : public PeerCall {
     const protocol::Reply &info = replies[0], &commands = replies[1];
     // Redis checks a command's name and arity before the password. This comes second, because the replica counts
     // these errors in its statistics.
-    if (info.IsError() || commands.IsError()) return Send({{"HPEXPIREAT"}, {"ARLEN"}}, &ReplicaProbe::OnErrors);
+    if (info.IsError() || commands.IsError())
+      return Send({{"COPY-APPLY"}, {"HPEXPIREAT"}, {"ARLEN"}}, &ReplicaProbe::OnErrors);
+    const bool is_tessera = info.text.find("\ntessera_version:") != std::string::npos;
+    const bool is_replica = info.text.find("\nrole:slave") != std::string::npos;
+    if (is_tessera || !is_replica) return Finish({});
     const bool has_command = commands.elements.size() == 1 && !commands.elements[0].elements.empty();
     Finish({.has_field_expiry = has_command, .back_lengths = BackLengthsByInfo(info.text)});
   }
 
   void OnErrors(const Replies& replies) {
-    ProbedReplica found = {.has_field_expiry = IsErrorOf(replies[0].text, ErrorKind::kWrongArity)};
+    const auto has_command = [&](size_t i) { return IsErrorOf(replies[i].text, ErrorKind::kWrongArity); };
+    // Only Tessera has the first command. Protected mode gives another error.
+    if (!IsErrorOf(replies[0].text, ErrorKind::kUnknownCommand)) return Finish({});
     // Arrays are new in Redis 8.8.
-    if (IsErrorOf(replies[1].text, ErrorKind::kWrongArity)) found.back_lengths = persistence::BackLengths::kShort;
-    if (IsErrorOf(replies[1].text, ErrorKind::kUnknownCommand)) found.back_lengths = persistence::BackLengths::kPadded;
-    Finish(found);
+    Finish({.has_field_expiry = has_command(1),
+            .back_lengths = has_command(2) ? persistence::BackLengths::kShort : persistence::BackLengths::kPadded});
   }
 
   // May destroy this object.

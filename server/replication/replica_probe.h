@@ -1,5 +1,8 @@
 // Finds out what a replica that runs another server can store. The handshake of Redis has no version, so this connects
-// to the replica's own port. It sends no password. Loop thread.
+// to the replica's own port. It sends no password.
+//
+// Behind a tunnel or NAT, that address can lead to another server, often to this one. So the answer of a primary or of
+// Tessera does not count. Loop thread.
 #pragma once
 
 #include <functional>
@@ -11,11 +14,13 @@
 
 namespace tessera {
 
+// Empty if the replica has not answered.
 struct ProbedReplica {
-  bool has_field_expiry = false;
-  std::optional<persistence::BackLengths> back_lengths;  // see values/back_lengths.h; none if there was no answer
+  std::optional<bool> has_field_expiry;
+  std::optional<persistence::BackLengths> back_lengths;  // see values/back_lengths.h
 };
 
+// `done` may destroy the result.
 [[nodiscard]] std::unique_ptr<PeerCall> ProbeReplica(PeerClient& peers, PeerAddress replica,
                                                      std::function<void(ProbedReplica)> done);
 

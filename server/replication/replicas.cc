@@ -25,7 +25,6 @@
 #include "server/replication/backlog_file.h"
 #include "server/replication/capabilities.h"
 #include "server/replication/database_counts.h"
-#include "server/replication/replica_probe.h"
 #include "server/replication/replication.h"
 #include "server/replication/stream_filter.h"
 #include "server/values/back_lengths.h"
@@ -46,8 +45,13 @@ UnknownWords WordsUnknownTo(const Session::ReplicaSide& side) {
           .search = !side.features.Knows({.capability = kSearchCapability, .optional = true})};
 }
 
-constexpr int64_t kRefillMs = 5;
+constexpr int64_t kRefillMs = 5, kRefusalLogEveryMs = 60'000;
 constexpr size_t kImageChunk = 256 << 10;
+
+bool IsReadyForSnapshot(const Session::ReplicaSide& side) {
+  const bool awaits_first_probe = side.probe != nullptr && !side.was_probed;
+  return side.state == State::kWaiting && !awaits_first_probe;
+}
 
 std::optional<persistence::BackLengths> BackLengthsFor(const Session::ReplicaSide& side) {
   if (side.only_image) return std::nullopt;                         // any server may load a backup
@@ -69,11 +73,6 @@ struct Contents {
   FieldExpiryWords field_expiry;
   std::optional<persistence::BackLengths> back_lengths;
 };
-
-std::string PeerIpOf(const Session& session) {
-  const std::string ip = session.peer.substr(0, session.peer.rfind(':'));
-  return ip.starts_with('[') ? ip.substr(1, ip.size() - 2) : ip;
-}
 
 std::string NameInBudget(const Session& session) {
   return fmt::format("replica {}:{} (client {})", Replicas::AddressOf(session), session.replica->port, session.id);
@@ -224,6 +223,15 @@ std::optional<Replicas::SnapshotProgress> Replicas::snapshot_progress() const {
   return snapshot_->progress();
 }
 
+std::string Replicas::PeerIpOf(const Session& session) {
+  const std::string ip = session.peer.substr(0, session.peer.rfind(':'));
+  return ip.starts_with('[') ? ip.substr(1, ip.size() - 2) : ip;
+}
+
+std::string Replicas::EndpointOf(const Session& session) {
+  return fmt::format("{}:{}", AddressOf(session), session.replica->port);
+}
+
 std::string Replicas::AddressOf(const Session& session) {
   if (session.replica && !session.replica->address.empty()) return session.replica->address;
   return PeerIpOf(session);
@@ -234,33 +242,18 @@ int64_t Replicas::HeardMs(const Session& session) {
 }
 
 // With this error code Redis tries again later, and not in the old protocol.
-std::string Replicas::RefusalOf(const Session& session) const {
+std::string Replicas::RefusalOf(const Session& session) {
   if (session.replica && session.replica->only_image) return {};
   const store::Feature* missing =
       features_.MissingForSnapshot(session.replica ? session.replica->features : ReplicaFeatures());
   if (missing == nullptr) return {};
+  if (const int64_t now_ms = loop_.now().mono_ms(); now_ms >= next_refusal_log_ms_) {
+    next_refusal_log_ms_ = now_ms + kRefusalLogEveryMs;
+    log::Warning("Refusing the replica at {}: the dataset has {}, which it does not support: use {}", session.peer,
+                 missing->name, missing->servers);
+  }
   return fmt::format("NOMASTERLINK the dataset has {}, which this replica does not support: use {}", missing->name,
                      missing->servers);
-}
-
-std::string Replicas::RefusalOfFieldExpiry() const {
-  for (const Session* session : replicas_) {
-    const Session::ReplicaSide& side = *session->replica;
-    if (side.only_image || side.features.Knows(store::kFieldExpiry)) continue;
-    return fmt::format("ERR Hash fields cannot get an expiry while replica {}:{} is connected. Replace it with {}",
-                       AddressOf(*session), side.port, store::kFieldExpiry.servers);
-  }
-  return {};
-}
-
-std::unique_ptr<PeerCall> Replicas::Probe(Session& session, std::function<void()> done) const {
-  // Not the announced address, with which a replica could direct this node to any host.
-  const PeerAddress address = {PeerIpOf(session), session.replica->port, services_.config.tls_replication};
-  return ProbeReplica(services_.peers, address, [side = session.replica, done = std::move(done)](ProbedReplica found) {
-    if (found.has_field_expiry) side->features.AddCapability(store::kFieldExpiry.capability);
-    if (found.back_lengths) side->back_lengths = found.back_lengths;
-    done();
-  });
 }
 
 void Replicas::Synchronise(Session& session, std::string_view id, int64_t requested,
@@ -275,6 +268,7 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   side.acknowledged_ms = loop_.now().mono_ms();
   if (std::find(replicas_.begin(), replicas_.end(), &session) == replicas_.end()) replicas_.push_back(&session);
   side.old_protocol = id.empty();
+  departed_.erase(EndpointOf(session));
   if (services_.config.repl_disable_tcp_nodelay && !session.unix_socket) {
     const int off = 0;
     setsockopt(session.link->figures().fd, IPPROTO_TCP, TCP_NODELAY, &off, sizeof off);
@@ -321,9 +315,8 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   if (!side.only_image && !side.is_follower && side.port != 0)
     services_.activity.AddRepetition(RepeatedEvent::kFullSync, fmt::format("{}:{}", AddressOf(session), side.port));
   log::Notice("Full resync requested by replica {}:{}", AddressOf(session), side.port);
-  if (side.features.is_server() && !side.back_lengths)
-    log::Notice("Cannot learn the version of replica {}:{}, so short-back-lengths applies to its snapshot",
-                PeerIpOf(session), side.port);
+  const bool has_unknown_version = side.features.is_server() && !side.back_lengths;
+  if (has_unknown_version && !side.was_probed && side.probe == nullptr) Probe(session);
   loop_.Post([this] { StartSnapshotIfDue(); });
 }
 
@@ -333,7 +326,7 @@ void Replicas::StartSnapshot() {
   bool all_understand_eof = true;
   const auto all = replicas_;
   for (Session* session : all) {
-    if (session->replica->state != State::kWaiting) continue;
+    if (!IsReadyForSnapshot(*session->replica)) continue;
     // The dataset may have changed since its request.
     if (const std::string refusal = RefusalOf(*session); !refusal.empty()) {
       session->link->CloseNow(refusal);
@@ -342,6 +335,9 @@ void Replicas::StartSnapshot() {
     // The others have theirs next.
     if (!waiting.empty() && Contents(*session->replica) != Contents(*waiting.front()->replica)) continue;
     waiting.push_back(session);
+    if (session->replica->features.is_server() && !session->replica->back_lengths)
+      log::Notice("Cannot learn the version of replica {}, so short-back-lengths applies to its snapshot",
+                  EndpointOf(*session));
     all_understand_eof &= session->replica->understands_eof;
   }
   // What is being loaded is nobody's picture of anything.
@@ -439,7 +435,9 @@ void Replicas::Acknowledge(Session& session, int64_t offset, int64_t fsynced) {
 }
 
 void Replicas::Forget(Session& session) {
+  if (session.replica) session.replica->probe.reset();
   if (std::erase(replicas_, &session) == 0) return;
+  NoteDeparture(session);
   Await(session);
   if (session.replica->only_image || session.replica->is_follower)
     log::Notice("The backup or copy at {} has disconnected", session.peer);
@@ -493,6 +491,7 @@ void Replicas::CronOf(Session& session) {
     log::Warning("{} {}:{}: {}", known_as, AddressOf(session), side.port, why);
     session.link->CloseNow(why);
   };
+  if (side.next_probe_ms != 0 && now_ms >= side.next_probe_ms) Probe(session);
   // A line feed tells a replica that waits for its image that we are alive.
   if (side.state == State::kWaiting || (side.state == State::kReceiving && side.image_end == 0)) {
     if (now_ms - side.acknowledged_ms < 1000) return;
@@ -535,6 +534,7 @@ void Replicas::Cron() {
   services_.barrier.CheckWaiters();  // some have left
   const auto all = replicas_;
   for (Session* session : all) CronOf(*session);
+  ForgetDeparted();
   if (services_.replication.backlog() != nullptr) {
     backlog_file_.Cron();
     if (backlog_file_.must_be_freed()) GiveUpBacklogFile();
@@ -558,7 +558,7 @@ void Replicas::StartSnapshotIfDue() {
   int waiting = 0;
   bool all_understand_eof = true, has_backup = false;
   for (const Session* session : replicas_) {
-    if (session->replica->state != State::kWaiting) continue;
+    if (!IsReadyForSnapshot(*session->replica)) continue;
     ++waiting;
     has_backup |= session->replica->only_image || session->replica->is_follower;
     longest_wait_ms = std::max(longest_wait_ms, now_ms - session->replica->waiting_since_ms);

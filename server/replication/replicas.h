@@ -47,6 +47,9 @@ struct Session::ReplicaSide {
   bool understands_eof = false;
   bool understands_psync2 = false;
   std::optional<persistence::BackLengths> back_lengths;  // that it reads, if known
+  std::shared_ptr<PeerCall> probe;                       // its snapshot waits for the first one (replica_probe.h)
+  bool was_probed = false;
+  int64_t next_probe_ms = 0;                             // 0: none is due
   bool is_valkey_9 = false;                              // or later; it has its own form for field expiries
   ReplicaFeatures features;
   std::optional<int64_t> databases;
@@ -90,12 +93,12 @@ class Replicas {
   // A receiver with this much in its output gets no more for now; a diskless snapshot waits for it.
   static constexpr size_t kUnsentMax = 4 << 20;
 
-  // Why nobody can follow who knows no more than this one says; empty if it can.
-  std::string RefusalOf(const Session& session) const;
+  // Why this replica cannot follow the dataset; empty if it can. The log has the reason once a minute.
+  std::string RefusalOf(const Session& session);
   // Why no hash field may get an expiry now; empty if one may.
   std::string RefusalOfFieldExpiry() const;
-  // Learns what another server can store, before it requests a synchronisation. Destroying the result cancels `done`.
-  [[nodiscard]] std::unique_ptr<PeerCall> Probe(Session& session, std::function<void()> done) const;
+  // Begins to learn what another server can store. Its ReplicaSide::probe exists until the result is there.
+  void Probe(Session& session);
   // PSYNC and SYNC (`id` empty): takes the connection over. `id` "?" asks for everything.
   // A replica that reports its `data_offset` can continue from another offset (Replication::NearestResumePoint).
   void Synchronise(Session& session, std::string_view id, int64_t offset, std::optional<int64_t> data_offset = {});
@@ -149,6 +152,14 @@ class Replicas {
 
  private:
   class Snapshot;
+  struct DepartedServer {
+    bool has_field_expiry;
+    int64_t left_ms;
+  };
+  static std::string PeerIpOf(const Session& session);
+  static std::string EndpointOf(const Session& session);
+  void NoteDeparture(const Session& session);
+  void ForgetDeparted();
   static bool Acknowledges(const Session& session, int64_t offset);
   bool MayMoreReplicasCome() const;
   void StartSnapshotIfDue();
@@ -184,6 +195,8 @@ class Replicas {
   int64_t awaits_again_ms_ = 0;  // after a shortage of memory; otherwise 0
   std::unique_ptr<Snapshot> snapshot_;
   StreamFeatures features_;
+  std::map<std::string, DepartedServer> departed_;  // Redis and Valkey replicas, by endpoint, for repl-timeout
+  int64_t next_refusal_log_ms_ = 0;
 };
 
 }  // namespace tessera

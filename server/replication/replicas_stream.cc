@@ -32,10 +32,6 @@ constexpr size_t kAbsentMemoryMax = 256 << 20;
 // A longer stream costs more than a full synchronisation, unless the dataset is even larger.
 constexpr uint64_t kReplayBytesUsual = 1 << 30;
 
-std::string EndpointOf(const Session& session) {
-  return fmt::format("{}:{}", Replicas::AddressOf(session), session.replica->port);
-}
-
 // Tools are left out: most of them never return.
 bool MayReturn(const Side& side) {
   return side.state >= Side::State::kAwaitingAck && side.fed != Side::kNoStream && side.port != 0 &&

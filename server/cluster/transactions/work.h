@@ -26,7 +26,7 @@ enum class Item : char {
   kPreview = 'v',        // items: the reply is a string with the result of Preview::Run
   kYields = 'y',         // the fetches that follow leave out the elements that other clients have claimed
   kOverlay = 'i',        // id: the first item of a preview, which continues the earlier ones of that transaction
-  kSeed = 'z',           // number: in a preview, for the random choices of its command; version 0.3 ignores it
+  kSeed = 'z',           // number: in a preview, for the random choices of its command
   kNoTouch = 'u',        // the fetches that follow are no use of their keys; a node before version 6 ignores it
   kScan = 'S',           // steps command...: version 6: the reply is a string with the result of RunScanSteps
   // These only state conditions.

@@ -17,7 +17,6 @@
 #include "server/execution/offload/slice_scheduler.h"
 #include "server/execution/reply_barrier.h"
 #include "server/execution/reply_later.h"
-#include "server/net/peer_client.h"
 #include "server/records/log.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/database_counts.h"
@@ -252,28 +251,35 @@ int64_t FailingPercentIn(Argv argv) {
   return std::clamp<int64_t>(protocol::ParseInt64(argv[3]).value_or(0), 0, 100);
 }
 
-// Tessera announces a version of Valkey too, after its capabilities.
+// It makes the probe needless. Tessera announces a version of Valkey too, after its capabilities.
 void ReadValkeyVersion(std::string_view version, Session::ReplicaSide& side) {
+  side.probe.reset();
+  side.next_probe_ms = 0;
   side.back_lengths = BackLengthsOfValkey(version);
   side.is_valkey_9 = !side.is_tessera() && IsVersionAtLeast(version, 9, 0);
   if (side.is_valkey_9) side.features.AddCapability(store::kFieldExpiry.capability);
 }
 
-// Each server that can load our snapshots announces its port and psync2. The reply to that waits for the probe, so
-// that its result is known when PSYNC arrives.
+// Each server that can load our snapshots announces psync2 and the port on which it listens. Some tools do that too,
+// but name the port from which they connect.
+bool IsOtherServer(const Session& session) {
+  const Session::ReplicaSide* side = session.replica.get();
+  if (side == nullptr || side->is_tessera() || !side->has_announced_port || !side->understands_psync2) return false;
+  return session.unix_socket || !session.peer.ends_with(fmt::format(":{}", side->port));
+}
+
 void AnswerHandshake(CommandContext& ctx, const std::string& status) {
-  Session::ReplicaSide* side = ctx.session.replica.get();
-  const bool is_other_server =
-      side != nullptr && side->has_announced_port && side->understands_psync2 && !side->is_tessera();
-  if (!is_other_server || side->features.is_server()) return ctx.reply.SimpleString(status);
+  constexpr int64_t kProbeWaitUs = 2'000'000;
+  const std::shared_ptr<Session::ReplicaSide> side = ctx.session.replica;
+  if (!IsOtherServer(ctx.session) || side->features.is_server()) return ctx.reply.SimpleString(status);
   side->features.MarkAsServer();
-  const bool has_address = side->port != 0 && !ctx.session.unix_socket;
-  if (!has_address || !MayBlock(ctx)) return ctx.reply.SimpleString(status);
-  const auto probe = std::make_shared<std::unique_ptr<PeerCall>>();
-  const auto answer = [pending = Defer(ctx, probe, Concerns::kSettings), status] {
-    pending.Finish([status](protocol::ReplyWriter& reply) { reply.SimpleString(status); });
-  };
-  *probe = ctx.services.replication.replicas().Probe(ctx.session, answer);
+  if (!side->features.Knows(store::kFieldExpiry)) ctx.services.replication.replicas().Probe(ctx.session);
+  // PSYNC comes next, and needs the result only if the dataset or the backlog may have an expiry.
+  const bool is_needed_now = side->probe != nullptr && ctx.keyspace.features_created().contains(&store::kFieldExpiry);
+  if (!is_needed_now || !MayBlock(ctx)) return ctx.reply.SimpleString(status);
+  DeferUntil(
+      ctx, ctx.now.mono_us + kProbeWaitUs, [side] { return side->probe == nullptr; },
+      [status](Session& session, WakeReason) { session.reply.SimpleString(status); });
 }
 
 void ReplConf(CommandContext& ctx) {

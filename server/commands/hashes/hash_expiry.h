@@ -46,7 +46,7 @@ struct FieldExpiryChange {
   void Announce(CommandContext& ctx, std::string_view key, int64_t expiry_ms, bool hash_removed) const;
 };
 
-// Replies and returns false while a replica is connected that cannot store the expiry of a field. It would otherwise
+// Replies and returns false while this node has a replica that cannot store the expiry of a field. It would otherwise
 // have to be disconnected, and the shard would lose its failover.
 bool CheckReplicasStoreFieldExpiry(CommandContext& ctx);
 

@@ -1,17 +1,19 @@
 """A replica gets the expiry times of hash fields, or no field expires while it is connected."""
 
 import os
+import re
 
 import pytest
 
 from support.all_types import link_is_up, wait_until_caught_up
+from support.certificates import Authority
 from support.cluster_tool import tool
 from support.ports import free_port
 from support.process import Server, run, temporary_directory
 from support.proxy import Proxy
 from support.resp import Error
-from support.scenario import contains, equal, like_redis_7
-from support.shards import Shards, ended_migration
+from support.scenario import contains, equal, like_redis_7, program_from
+from support.shards import Shards, cut_replication, ended_migration, restore_replication
 from support.wait import eventually
 
 FAR_MS = 4_000_000_000_000
@@ -29,6 +31,12 @@ def primary_with_hash(options, expires=False, **more):
 def expire(server, key="hash", field="a"):
     with server.client() as client:
         return client("HPEXPIREAT", key, FAR_MS, "FIELDS", 1, field)
+
+
+def give_up_absent_replicas(primary, field="a"):
+    primary.call("CONFIG", "SET", "repl-timeout", 1)
+    eventually(lambda: expire(primary, field=field) == [1], 60, "fields can expire without the replica")
+    primary.call("CONFIG", "SET", "repl-timeout", 60)
 
 
 def replica_of(binary, primary, **more):
@@ -91,7 +99,9 @@ def test_no_field_gets_an_expiry_while_another_replica_is_connected(options):
     equal((primary.info("stats")["sync_full"], replica.info("stats")["unexpected_error_replies"]), ("1", "0"))
 
     replica.kill()
-    eventually(lambda: expire(primary, field="b") == [1], 60, "fields can expire without the replica")
+    eventually(lambda: primary.info("replication")["connected_slaves"] == "0")
+    contains(expire(primary, field="b").decode(), f"replica {replica.address} was connected")
+    give_up_absent_replicas(primary, field="b")
 
 
 @pytest.mark.against("redis-7.2")
@@ -102,10 +112,11 @@ def test_such_a_replica_is_refused_while_fields_expire(options, storage):
         replica = replica_of(options.reference, proxy)
         wait_until_caught_up(primary, replica)
         proxy.refuse()
-        eventually(lambda: expire(primary) == [1])
+        give_up_absent_replicas(primary)
         proxy.accept()
         wait_for_refusal(replica)
         equal(replica.call("HLEN", "hash"), 2, "it keeps its data")
+        contains(primary.log(), REFUSAL)
         # Redis would drop this whole transaction, so the replica must not continue from the backlog.
         primary.client().pipeline([("MULTI",), ("SET", "key", 1), ("HPERSIST", "hash", "FIELDS", 1, "a"), ("EXEC",)])
         wait_until_caught_up(primary, replica)
@@ -116,6 +127,59 @@ def test_such_a_replica_is_refused_while_fields_expire(options, storage):
 def test_a_replica_whose_port_is_closed_counts_as_unable(options):
     primary = primary_with_hash(options, expires=True)
     wait_for_refusal(replica_of(options.reference, primary, replica_announce_port=free_port()))
+
+
+@pytest.mark.against("redis-7.4")
+def test_a_failed_probe_is_repeated(options):
+    primary, replica = primary_with_hash(options), Server(options.reference).start()
+    with replica.client() as only_client:
+        only_client.ok("CONFIG", "SET", "maxclients", 1)
+        only_client.ok("REPLICAOF", "127.0.0.1", primary.port)
+        eventually(lambda: only_client.info("replication")["master_link_status"] == "up")
+        contains(expire(primary).decode(), "is connected")
+        only_client.ok("CONFIG", "SET", "maxclients", 100)
+    eventually(lambda: expire(primary) == [1], 60, "the replica is known")
+
+
+@pytest.mark.against("redis-7.4")
+def test_the_probe_uses_tls_if_the_replica_does(options):
+    tls, port = Authority().server_options(), free_port()
+    primary_with_hash(options, expires=True, tls_port=port, **tls)
+    replica = Server(options.reference, replicaof=["127.0.0.1", port], tls_port=free_port(), tls_replication="yes", **tls).start()
+    eventually(lambda: replica.client()("HPEXPIRETIME", "hash", "FIELDS", 1, "a") == [FAR_MS])
+
+
+@pytest.mark.against("redis-7.2")
+@pytest.mark.parametrize("other", ["tessera", "tessera with a password", "redis"])
+def test_another_server_at_the_replicas_address_does_not_count(options, other):
+    """A tunnel or NAT has that effect."""
+    binary = program_from("TESSERA_REDIS_7_4") if other == "redis" else options.server
+    stranger = Server(binary, requirepass="secret" if "password" in other else None).start()
+    wait_for_refusal(replica_of(options.reference, primary_with_hash(options, expires=True), replica_announce_port=stranger.port))
+
+
+@pytest.mark.against("redis-7.2")
+def test_a_failover_does_not_lock_such_a_replica_out(options):
+    cluster = Shards(options.server)
+    successor, other = cluster.add_replica(cluster.source), cluster.add_replica(cluster.source, options.reference)
+    cluster.source.call("HSET", "b", "a", 1)
+    cut_replication(other)
+    successor.call("CLUSTER", "FAILOVER")
+    eventually(lambda: successor.client()("HGET", "b", "a") == b"1", 60, "the successor serves")
+    equal(expire(successor, "b").code, "TRYAGAIN")
+    restore_replication(other)
+    wait_until_caught_up(successor, other)
+    contains(expire(successor, "b").decode(), f"replica {other.address}")
+
+
+@pytest.mark.against("valkey")
+def test_a_break_of_a_replica_that_can_store_the_times_causes_no_error(options):
+    cluster = Shards(options.server)
+    replica = cluster.add_replica(cluster.source, options.reference)
+    cluster.source.call("HSET", "b", "a", 1)
+    cut_replication(replica)
+    eventually(lambda: cluster.source.info("replication")["connected_slaves"] == "0")
+    equal(expire(cluster.source, "b"), [1])
 
 
 @pytest.mark.against("redis-7.2")
@@ -165,9 +229,13 @@ def test_a_restore_stops_before_it_deletes_the_data_of_such_a_shard(options):
     equal(target.call("HLEN", "hash"), 2)
 
 
-def test_a_tool_is_not_refused_and_refuses_nothing(options):
+@pytest.mark.parametrize("names_its_port", [False, True])
+def test_a_tool_is_not_refused_and_refuses_nothing(options, names_its_port):
     primary = primary_with_hash(options, expires=True)
     with primary.client() as reader:
+        if names_its_port:
+            own_port = re.search(rb" addr=\S+:(\d+)", reader.ok("CLIENT", "INFO"))[1]
+            reader.ok("REPLCONF", "listening-port", own_port, "capa", "psync2")
         reader.send("SYNC")
         eventually(lambda: "state=online" in primary.info("replication").get("slave0", ""))
         equal(expire(primary, field="b"), [1])
