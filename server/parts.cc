@@ -204,15 +204,6 @@ bool Parts::has_backlog() const { return replication.backlog() != nullptr; }
 
 bool Parts::has_replicas() const { return !replication.replicas().empty(); }
 
-size_t Parts::other_servers_in_shard() const {
-  if (bus == nullptr) return 0;
-  const cluster::Core& core = bus->core();
-  return static_cast<size_t>(std::ranges::count_if(core.all_nodes(), [&](const cluster::NodeView* node) {
-    const bool is_other_server = node->data_received_ms != 0 && node->abilities == 0 && !node->is(cluster::kMyself);
-    return is_other_server && node->shard_id == core.me().shard_id && !node->is(cluster::kFail);
-  }));
-}
-
 size_t Parts::listed_replicas() const {
   if (bus == nullptr) return 0;
   const cluster::Core& core = bus->core();

@@ -151,7 +151,6 @@ struct Parts : private ServerState {
   bool has_backlog() const override;
   bool has_replicas() const override;
   size_t listed_replicas() const override;
-  size_t other_servers_in_shard() const override;
   int DatabaseCountFor(const Session& session) const override;
 };
 

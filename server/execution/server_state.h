@@ -25,8 +25,6 @@ class ServerState {
   virtual bool has_replicas() const = 0;
   // The nodes that the cluster or the group lists as replicas of this one, connected or not.
   virtual size_t listed_replicas() const = 0;
-  // The nodes of this shard that run Redis or Valkey, and have not failed.
-  virtual size_t other_servers_in_shard() const = 0;
   // The number of databases that the client may select. In a cluster it can be lower than that of the keyspace.
   virtual int DatabaseCountFor(const Session& session) const = 0;
 };

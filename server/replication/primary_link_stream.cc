@@ -16,6 +16,7 @@
 #include "server/records/stats.h"
 #include "server/replication/capabilities.h"
 #include "server/replication/primary_link.h"
+#include "server/replication/replicas.h"
 #include "server/replication/replication.h"
 
 namespace tessera {
@@ -157,6 +158,7 @@ void PrimaryLink::ReadStream() {
     const uint64_t failures = services_.stats.unexpected_error_replies;
     const bool empty = result.status == Status::kEmpty;
     if (empty || protocol::EqualsIgnoreCase(argv_[0], "PING")) {
+      if (!empty && argv_.size() == 2) replication_.replicas().OnTextOfPing(argv_[1]);
       applied_.PassOn(raw);
     } else if (protocol::EqualsIgnoreCase(argv_[0], "REPLCONF")) {
       const bool asks = argv_.size() >= 2 && protocol::EqualsIgnoreCase(argv_[1], "GETACK");

@@ -49,8 +49,7 @@ constexpr int64_t kRefillMs = 5, kRefusalLogEveryMs = 60'000;
 constexpr size_t kImageChunk = 256 << 10;
 
 bool IsReadyForSnapshot(const Session::ReplicaSide& side) {
-  const bool awaits_first_probe = side.probe != nullptr && !side.was_probed;
-  return side.state == State::kWaiting && !awaits_first_probe;
+  return side.state == State::kWaiting && !side.awaits_first_probe();
 }
 
 std::optional<persistence::BackLengths> BackLengthsFor(const Session::ReplicaSide& side) {
@@ -268,7 +267,7 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   side.acknowledged_ms = loop_.now().mono_ms();
   if (std::find(replicas_.begin(), replicas_.end(), &session) == replicas_.end()) replicas_.push_back(&session);
   side.old_protocol = id.empty();
-  departed_.erase(EndpointOf(session));
+  seen_without_expiry_ms_.erase(EndpointOf(session));
   if (services_.config.repl_disable_tcp_nodelay && !session.unix_socket) {
     const int off = 0;
     setsockopt(session.link->figures().fd, IPPROTO_TCP, TCP_NODELAY, &off, sizeof off);
@@ -435,9 +434,10 @@ void Replicas::Acknowledge(Session& session, int64_t offset, int64_t fsynced) {
 }
 
 void Replicas::Forget(Session& session) {
+  const bool was_listed = std::erase(replicas_, &session) != 0;
+  if (was_listed) NoteDeparture(session);
   if (session.replica) session.replica->probe.reset();
-  if (std::erase(replicas_, &session) == 0) return;
-  NoteDeparture(session);
+  if (!was_listed) return;
   Await(session);
   if (session.replica->only_image || session.replica->is_follower)
     log::Notice("The backup or copy at {} has disconnected", session.peer);
@@ -534,7 +534,7 @@ void Replicas::Cron() {
   services_.barrier.CheckWaiters();  // some have left
   const auto all = replicas_;
   for (Session* session : all) CronOf(*session);
-  ForgetDeparted();
+  ForgetReplicasWithoutExpiry();
   if (services_.replication.backlog() != nullptr) {
     backlog_file_.Cron();
     if (backlog_file_.must_be_freed()) GiveUpBacklogFile();

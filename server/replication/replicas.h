@@ -40,6 +40,7 @@ struct Session::ReplicaSide {
   enum class State : uint8_t { kHandshake, kWaiting, kReceiving, kAwaitingAck, kOnline };
   bool is_online_replica() const { return state == State::kOnline && !is_follower; }
   bool is_tessera() const { return features.Knows(store::kStreamProducers); }
+  bool awaits_first_probe() const { return probe != nullptr && !was_probed; }
   State state = State::kHandshake;
   bool has_announced_port = false;
   uint16_t port = 0;    // announced: listening-port
@@ -97,6 +98,9 @@ class Replicas {
   std::string RefusalOf(const Session& session);
   // Why no hash field may get an expiry now; empty if one may.
   std::string RefusalOfFieldExpiry() const;
+  // The argument of the stream's PINGs, or empty for none. A replica passes it to OnTextOfPing.
+  std::string TextOfPing() const;
+  void OnTextOfPing(std::string_view text);
   // Begins to learn what another server can store. Its ReplicaSide::probe exists until the result is there.
   void Probe(Session& session);
   // PSYNC and SYNC (`id` empty): takes the connection over. `id` "?" asks for everything.
@@ -152,14 +156,11 @@ class Replicas {
 
  private:
   class Snapshot;
-  struct DepartedServer {
-    bool has_field_expiry;
-    int64_t left_ms;
-  };
   static std::string PeerIpOf(const Session& session);
   static std::string EndpointOf(const Session& session);
   void NoteDeparture(const Session& session);
-  void ForgetDeparted();
+  void NoteReplicaWithoutExpiry(std::string_view endpoint);
+  void ForgetReplicasWithoutExpiry();
   static bool Acknowledges(const Session& session, int64_t offset);
   bool MayMoreReplicasCome() const;
   void StartSnapshotIfDue();
@@ -195,7 +196,7 @@ class Replicas {
   int64_t awaits_again_ms_ = 0;  // after a shortage of memory; otherwise 0
   std::unique_ptr<Snapshot> snapshot_;
   StreamFeatures features_;
-  std::map<std::string, DepartedServer> departed_;  // Redis and Valkey replicas, by endpoint, for repl-timeout
+  std::map<std::string, int64_t> seen_without_expiry_ms_;  // by endpoint
   int64_t next_refusal_log_ms_ = 0;
 };
 

@@ -1,20 +1,30 @@
 // The part of Replicas that learns what a Redis or Valkey replica can store, and keeps field expiry from one that
 // cannot.
+//
+// An expiry that is set during a short break of its link, or just after a failover, would lock such a replica out. It
+// could still be elected, with old data. So a primary remembers it for repl-timeout, and names it to the other replicas
+// in the PINGs of the stream.
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "server/config/config.h"
-#include "server/execution/server_state.h"
 #include "server/net/event_loop.h"
 #include "server/replication/replica_probe.h"
 #include "server/replication/replicas.h"
+#include "server/replication/replication.h"
 
 namespace tessera {
 namespace {
 
 // The replica may have been at its maxclients, or its port may open later.
 constexpr int64_t kProbeAgainMs = 5000;
+
+constexpr std::string_view kWithoutExpiryPrefix = "tessera-replica-without-field-expiry:";
+
+bool IsWithoutExpiry(const Session::ReplicaSide& side) {
+  return !side.only_image && !side.awaits_first_probe() && !side.features.Knows(store::kFieldExpiry);
+}
 
 std::string NeedsOtherReplica(std::string_view endpoint, std::string_view state) {
   return fmt::format("ERR Hash fields cannot get an expiry, because replica {} {}. Replace it with {}", endpoint, state,
@@ -40,36 +50,45 @@ void Replicas::Probe(Session& session) {
   });
 }
 
+void Replicas::NoteReplicaWithoutExpiry(std::string_view endpoint) {
+  seen_without_expiry_ms_[std::string(endpoint)] = loop_.now().mono_ms();
+}
+
 void Replicas::NoteDeparture(const Session& session) {
-  const ReplicaFeatures& features = session.replica->features;
-  if (!features.is_server() || HasOtherConnection(session)) return;
-  departed_[EndpointOf(session)] = {features.Knows(store::kFieldExpiry), loop_.now().mono_ms()};
+  if (IsWithoutExpiry(*session.replica) && !HasOtherConnection(session)) NoteReplicaWithoutExpiry(EndpointOf(session));
 }
 
-void Replicas::ForgetDeparted() {
-  const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.repl_timeout * 1000;
-  std::erase_if(departed_, [long_ago_ms](const auto& entry) { return entry.second.left_ms < long_ago_ms; });
+void Replicas::ForgetReplicasWithoutExpiry() {
+  const int64_t now_ms = loop_.now().mono_ms();
+  // The primary may have failed. If this node succeeds it, the other replicas need time to follow.
+  if (services_.replication.is_replica() && !services_.replication.primary_link_up())
+    for (auto& [endpoint, seen_ms] : seen_without_expiry_ms_) seen_ms = now_ms;
+  const int64_t long_ago_ms = now_ms - services_.config.repl_timeout * 1000;
+  std::erase_if(seen_without_expiry_ms_, [long_ago_ms](const auto& entry) { return entry.second < long_ago_ms; });
 }
 
+std::string Replicas::TextOfPing() const {
+  const auto is_possible_successor = [](const Session* session) {
+    return session->replica->is_tessera() && session->replica->is_online_replica();
+  };
+  const auto lacking =
+      std::ranges::find_if(replicas_, [](const Session* session) { return IsWithoutExpiry(*session->replica); });
+  if (lacking == replicas_.end() || std::ranges::none_of(replicas_, is_possible_successor)) return {};
+  return std::string(kWithoutExpiryPrefix) + EndpointOf(**lacking);
+}
+
+void Replicas::OnTextOfPing(std::string_view text) {
+  if (text.starts_with(kWithoutExpiryPrefix)) NoteReplicaWithoutExpiry(text.substr(kWithoutExpiryPrefix.size()));
+}
+
+// The code is never TRYAGAIN. Clients would then repeat a script, although its earlier writes have taken effect.
 std::string Replicas::RefusalOfFieldExpiry() const {
-  size_t known_servers = departed_.size();
-  for (const Session* session : replicas_) {
-    const Session::ReplicaSide& side = *session->replica;
-    known_servers += side.features.is_server() ? 1 : 0;
-    if (side.only_image || side.features.Knows(store::kFieldExpiry)) continue;
-    if (side.probe != nullptr && !side.was_probed)
-      return fmt::format("TRYAGAIN It is not known yet whether replica {} supports hash field expiry",
-                         EndpointOf(*session));
-    return NeedsOtherReplica(EndpointOf(*session), "is connected");
-  }
-  // An expiry that is set during a short break would lock a replica out. If one exists, that has happened already.
-  if (services_.keyspace.Has(store::kFieldExpiry)) return {};
-  for (const auto& [endpoint, server] : departed_)
-    if (!server.has_field_expiry) return NeedsOtherReplica(endpoint, "was connected within repl-timeout");
-  // After a failover or a restart, only the cluster bus shows such a replica.
-  if (services_.server_state.other_servers_in_shard() > known_servers)
-    return "TRYAGAIN A Redis or Valkey node of this shard is not connected, and may not support hash field expiry";
-  return {};
+  for (const Session* session : replicas_)
+    if (!session->replica->only_image && !session->replica->features.Knows(store::kFieldExpiry))
+      return NeedsOtherReplica(EndpointOf(*session), "is connected");
+  // If a field has an expiry, such a replica is locked out already.
+  if (seen_without_expiry_ms_.empty() || services_.keyspace.Has(store::kFieldExpiry)) return {};
+  return NeedsOtherReplica(seen_without_expiry_ms_.begin()->first, "was connected within repl-timeout");
 }
 
 }  // namespace tessera

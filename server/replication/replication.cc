@@ -401,12 +401,13 @@ Replication::Figures Replication::figures() const {
 
 void Replication::PingReplicas() {
   const int64_t now_ms = loop_.now().mono_ms();
-  if (primary_ != nullptr || replicas_->empty() || Silent() ||
-      now_ms - last_ping_ms_ < services_.config.repl_ping_replica_period * 1000)
-    return;
+  if (primary_ != nullptr || replicas_->empty() || Silent()) return;
+  const std::string text = replicas_->TextOfPing();
+  const bool has_news = std::exchange(last_ping_text_, text) != text && !text.empty();
+  if (!has_news && now_ms - last_ping_ms_ < services_.config.repl_ping_replica_period * 1000) return;
   last_ping_ms_ = now_ms;
-  const std::string_view command[] = {"PING"};
-  stream_.FeedControl(command);
+  const std::string_view command[] = {"PING", text};
+  stream_.FeedControl(std::span(command).first(text.empty() ? 1 : 2));
 }
 
 void Replication::Cron() {

@@ -386,6 +386,12 @@ void PSync(CommandContext& ctx) {
       return ctx.reply.Error("ERR PSYNC FAILOVER replid must match my replid.");
     ctx.PropagateNothing();
     if (!replication.ApplyWaitingCommands()) return ctx.reply.Error(kUnappliedWrites);
+    // The expiries have come from that server, whatever the probe has found.
+    if (ctx.session.replica && ctx.keyspace.Has(store::kFieldExpiry))
+      ctx.session.replica->features.AddCapability(store::kFieldExpiry.capability);
+    // After a refusal it stays a primary, so this server must not become one.
+    if (const std::string refusal = replication.replicas().RefusalOf(ctx.session); !refusal.empty())
+      return ctx.reply.Error(refusal);
     log::Notice("The primary handed over in a planned failover: this server is now the primary");
     replication.BecomePrimary();
   }

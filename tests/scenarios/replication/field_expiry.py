@@ -43,6 +43,12 @@ def replica_of(binary, primary, **more):
     return Server(binary, replicaof=["127.0.0.1", primary.port], repl_diskless_sync_delay=0, **more).start()
 
 
+def wait_for_ping(primary, replica):
+    """Nothing else may be written meanwhile."""
+    offset = int(primary.info("replication")["master_repl_offset"])
+    eventually(lambda: int(replica.info("replication")["master_repl_offset"]) > offset, 60, f"{replica} gets a PING")
+
+
 def wait_for_refusal(replica):
     eventually(lambda: REFUSAL in replica.log(), 60, f"{replica} is refused")
     assert not link_is_up(replica)
@@ -163,13 +169,41 @@ def test_a_failover_does_not_lock_such_a_replica_out(options):
     cluster = Shards(options.server)
     successor, other = cluster.add_replica(cluster.source), cluster.add_replica(cluster.source, options.reference)
     cluster.source.call("HSET", "b", "a", 1)
+    wait_for_ping(cluster.source, successor)
     cut_replication(other)
     successor.call("CLUSTER", "FAILOVER")
     eventually(lambda: successor.client()("HGET", "b", "a") == b"1", 60, "the successor serves")
-    equal(expire(successor, "b").code, "TRYAGAIN")
+    contains(expire(successor, "b").decode(), f"replica {other.address} was connected")
     restore_replication(other)
     wait_until_caught_up(successor, other)
     contains(expire(successor, "b").decode(), f"replica {other.address}")
+
+
+@pytest.mark.against("redis-7.2")
+def test_a_promoted_replica_knows_such_a_replica_of_its_dead_primary(options):
+    """Sentinel moves the other replicas only after the promotion."""
+    primary = primary_with_hash(options, repl_ping_replica_period=1)
+    successor, other = replica_of(options.server, primary), replica_of(options.reference, primary)
+    for replica in (successor, other):
+        wait_until_caught_up(primary, replica)
+    wait_for_ping(primary, successor)
+    primary.kill()
+    successor.call("REPLICAOF", "NO", "ONE")
+    contains(expire(successor).decode(), f"replica {other.address} was connected")
+    equal(other.info("stats")["unexpected_error_replies"], "0")
+    give_up_absent_replicas(successor)
+
+
+@pytest.mark.against("redis-7.4")
+def test_a_primary_whose_port_is_closed_can_hand_over(options):
+    old = Server(options.reference, replica_announce_port=free_port(), repl_diskless_sync_delay=0).start()
+    old.call("HSET", "hash", "a", 1, "b", 2)
+    equal(expire(old), [1])
+    new = replica_of(options.server, old)
+    eventually(lambda: "state=online" in old.info("replication").get("slave0", ""))
+    old.call("FAILOVER")
+    eventually(lambda: new.client()("HPEXPIREAT", "hash", FAR_MS, "FIELDS", 1, "b") == [1], 60, "the roles are swapped")
+    eventually(lambda: old.call("HPEXPIRETIME", "hash", "FIELDS", 1, "b") == [FAR_MS], 60, "the old primary follows")
 
 
 @pytest.mark.against("valkey")
