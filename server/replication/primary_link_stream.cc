@@ -158,7 +158,7 @@ void PrimaryLink::ReadStream() {
     const uint64_t failures = services_.stats.unexpected_error_replies;
     const bool empty = result.status == Status::kEmpty;
     if (empty || protocol::EqualsIgnoreCase(argv_[0], "PING")) {
-      if (!empty && argv_.size() == 2) replication_.replicas().OnTextOfPing(argv_[1]);
+      if (!empty) replication_.replicas().OnPing(argv_.back());
       applied_.PassOn(raw);
     } else if (protocol::EqualsIgnoreCase(argv_[0], "REPLCONF")) {
       const bool asks = argv_.size() >= 2 && protocol::EqualsIgnoreCase(argv_[1], "GETACK");

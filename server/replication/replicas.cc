@@ -413,6 +413,7 @@ void Replicas::SendImage(Session& session) {
 void Replicas::BecomeOnline(Session& session) {
   Session::ReplicaSide& side = *session.replica;
   side.state = State::kOnline;
+  has_changed_replicas_ = true;
   session.receives_rdb = false;
   side.unknown = WordsUnknownTo(side);
   side.acks_promptly = side.features.Knows({.capability = kPromptAcksCapability, .optional = true});
@@ -534,7 +535,7 @@ void Replicas::Cron() {
   services_.barrier.CheckWaiters();  // some have left
   const auto all = replicas_;
   for (Session* session : all) CronOf(*session);
-  ForgetReplicasWithoutExpiry();
+  if (!services_.replication.is_replica()) ForgetReplicasWithoutExpiry();
   if (services_.replication.backlog() != nullptr) {
     backlog_file_.Cron();
     if (backlog_file_.must_be_freed()) GiveUpBacklogFile();

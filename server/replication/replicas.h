@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "persistence/files/file_system.h"
@@ -98,9 +99,13 @@ class Replicas {
   std::string RefusalOf(const Session& session);
   // Why no hash field may get an expiry now; empty if one may.
   std::string RefusalOfFieldExpiry() const;
-  // The argument of the stream's PINGs, or empty for none. A replica passes it to OnTextOfPing.
+  // The argument of the stream's PINGs, or empty for none. A replica passes it to OnPing.
   std::string TextOfPing() const;
-  void OnTextOfPing(std::string_view text);
+  // Whether a replica has come online or was probed since the last call.
+  bool TakeHasChangedReplicas() { return std::exchange(has_changed_replicas_, false); }
+  void OnPing(std::string_view text);
+  // The other replicas of the former primary get repl-timeout to follow this node.
+  void OnPromotion();
   // Begins to learn what another server can store. Its ReplicaSide::probe exists until the result is there.
   void Probe(Session& session);
   // PSYNC and SYNC (`id` empty): takes the connection over. `id` "?" asks for everything.
@@ -198,6 +203,7 @@ class Replicas {
   StreamFeatures features_;
   std::map<std::string, int64_t> seen_without_expiry_ms_;  // by endpoint
   int64_t next_refusal_log_ms_ = 0;
+  bool has_changed_replicas_ = false;
 };
 
 }  // namespace tessera

@@ -44,7 +44,7 @@ void Replicas::Probe(Session& session) {
     if (!found.has_field_expiry && !side.features.Knows(store::kFieldExpiry))
       side.next_probe_ms = loop_.now().mono_ms() + kProbeAgainMs;
     side.back_lengths = found.back_lengths;
-    side.was_probed = true;
+    side.was_probed = has_changed_replicas_ = true;
     side.probe.reset();
     loop_.Post([this] { StartSnapshotIfDue(); });
   });
@@ -59,12 +59,12 @@ void Replicas::NoteDeparture(const Session& session) {
 }
 
 void Replicas::ForgetReplicasWithoutExpiry() {
-  const int64_t now_ms = loop_.now().mono_ms();
-  // The primary may have failed. If this node succeeds it, the other replicas need time to follow.
-  if (services_.replication.is_replica() && !services_.replication.primary_link_up())
-    for (auto& [endpoint, seen_ms] : seen_without_expiry_ms_) seen_ms = now_ms;
-  const int64_t long_ago_ms = now_ms - services_.config.repl_timeout * 1000;
+  const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.repl_timeout * 1000;
   std::erase_if(seen_without_expiry_ms_, [long_ago_ms](const auto& entry) { return entry.second < long_ago_ms; });
+}
+
+void Replicas::OnPromotion() {
+  for (auto& [endpoint, seen_ms] : seen_without_expiry_ms_) seen_ms = loop_.now().mono_ms();
 }
 
 std::string Replicas::TextOfPing() const {
@@ -77,12 +77,15 @@ std::string Replicas::TextOfPing() const {
   return std::string(kWithoutExpiryPrefix) + EndpointOf(**lacking);
 }
 
-void Replicas::OnTextOfPing(std::string_view text) {
+// A replica forgets only here, because a primary that has failed sends no PING.
+void Replicas::OnPing(std::string_view text) {
+  ForgetReplicasWithoutExpiry();
   if (text.starts_with(kWithoutExpiryPrefix)) NoteReplicaWithoutExpiry(text.substr(kWithoutExpiryPrefix.size()));
 }
 
 // The code is never TRYAGAIN. Clients would then repeat a script, although its earlier writes have taken effect.
 std::string Replicas::RefusalOfFieldExpiry() const {
+  if (services_.replication.is_replica()) return {};  // the writes of its own clients reach no replica
   for (const Session* session : replicas_)
     if (!session->replica->only_image && !session->replica->features.Knows(store::kFieldExpiry))
       return NeedsOtherReplica(EndpointOf(*session), "is connected");

@@ -164,6 +164,7 @@ bool Replication::ApplyWaitingCommands() { return primary_ == nullptr || primary
 void Replication::BecomePrimary() {
   if (primary_ == nullptr && stream_.following()) ForgetPast();  // a restarted replica that has not connected yet
   if (primary_ == nullptr) return;
+  replicas_->OnPromotion();
   const std::string former_host = primary_->host();
   const uint16_t former_port = primary_->port();
   // A replica of a shard may be promoted before it has reconnected, for example after its own restart.
@@ -403,7 +404,7 @@ void Replication::PingReplicas() {
   const int64_t now_ms = loop_.now().mono_ms();
   if (primary_ != nullptr || replicas_->empty() || Silent()) return;
   const std::string text = replicas_->TextOfPing();
-  const bool has_news = std::exchange(last_ping_text_, text) != text && !text.empty();
+  const bool has_news = replicas_->TakeHasChangedReplicas() && !text.empty();
   if (!has_news && now_ms - last_ping_ms_ < services_.config.repl_ping_replica_period * 1000) return;
   last_ping_ms_ = now_ms;
   const std::string_view command[] = {"PING", text};

@@ -201,7 +201,6 @@ class Replication : public StreamSink {
   std::optional<OwnKeys> own_keys_;  // as replica
   PlannedFailover failover_;
   int64_t last_ping_ms_ = 0;
-  std::string last_ping_text_;
   int64_t heard_primary_ms_ = 0;  // steady
   bool acknowledgements_wanted_ = false;
   bool has_past_ = false;

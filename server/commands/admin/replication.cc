@@ -386,8 +386,9 @@ void PSync(CommandContext& ctx) {
       return ctx.reply.Error("ERR PSYNC FAILOVER replid must match my replid.");
     ctx.PropagateNothing();
     if (!replication.ApplyWaitingCommands()) return ctx.reply.Error(kUnappliedWrites);
-    // The expiries have come from that server, whatever the probe has found.
-    if (ctx.session.replica && ctx.keyspace.Has(store::kFieldExpiry))
+    // The probe may have had no answer, but the expiries have come from that server.
+    const bool has_unknown_version = ctx.session.replica && !ctx.session.replica->back_lengths;
+    if (has_unknown_version && ctx.keyspace.Has(store::kFieldExpiry))
       ctx.session.replica->features.AddCapability(store::kFieldExpiry.capability);
     // After a refusal it stays a primary, so this server must not become one.
     if (const std::string refusal = replication.replicas().RefusalOf(ctx.session); !refusal.empty())

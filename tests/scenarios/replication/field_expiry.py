@@ -180,14 +180,17 @@ def test_a_failover_does_not_lock_such_a_replica_out(options):
 
 
 @pytest.mark.against("redis-7.2")
-def test_a_promoted_replica_knows_such_a_replica_of_its_dead_primary(options):
+def test_a_promoted_replica_knows_such_a_replica_of_its_silent_primary(options):
     """Sentinel moves the other replicas only after the promotion."""
     primary = primary_with_hash(options, repl_ping_replica_period=1)
     successor, other = replica_of(options.server, primary), replica_of(options.reference, primary)
     for replica in (successor, other):
         wait_until_caught_up(primary, replica)
     wait_for_ping(primary, successor)
-    primary.kill()
+    primary.stop()
+    successor.call("CONFIG", "SET", "repl-timeout", 2)
+    eventually(lambda: not link_is_up(successor), 60, "the link times out")
+    successor.call("CONFIG", "SET", "repl-timeout", 60)
     successor.call("REPLICAOF", "NO", "ONE")
     contains(expire(successor).decode(), f"replica {other.address} was connected")
     equal(other.info("stats")["unexpected_error_replies"], "0")
