@@ -12,7 +12,6 @@
 #include "server/net/event_loop.h"
 #include "server/replication/replica_probe.h"
 #include "server/replication/replicas.h"
-#include "server/replication/replication.h"
 
 namespace tessera {
 namespace {
@@ -85,7 +84,6 @@ void Replicas::OnPing(std::string_view text) {
 
 // The code is never TRYAGAIN. Clients would then repeat a script, although its earlier writes have taken effect.
 std::string Replicas::RefusalOfFieldExpiry() const {
-  if (services_.replication.is_replica()) return {};  // the writes of its own clients reach no replica
   for (const Session* session : replicas_)
     if (!session->replica->only_image && !session->replica->features.Knows(store::kFieldExpiry))
       return NeedsOtherReplica(EndpointOf(*session), "is connected");
