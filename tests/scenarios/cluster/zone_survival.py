@@ -70,7 +70,7 @@ def test_nodes_that_are_named_zone_by_zone(options):
     cluster.wait_for("done")
     for zone in "ccc":
         cluster.add(availability_zone=zone)
-    cluster.wait_for("done")
+        cluster.wait_for("done")  # otherwise a later node may join first, and get the place
     equal([number for number, role in cluster.roles().items() if role == "spare"], [6, 8, 9])
     wait_for_failover(cluster, kill_zone(cluster, "a"))
 
