@@ -37,7 +37,7 @@ TEST(StreamFilter, GivesWayToAsManyBytesThatDoNothing) {
   for (size_t length = 1; length < 1500; ++length) {
     const std::string set = Command({"SET", "k", "v"});
     const std::string hidden = Command({"XIDMPRECORD", "k", "producer", "message", std::string(length, 'f')});
-    const std::string stream = Command({"MULTI"}) + set + hidden + set + Command({"EXEC"});
+    const std::string stream = fmt::format("{}{}{}{}{}", Command({"MULTI"}), set, hidden, set, Command({"EXEC"}));
     ASSERT_TRUE(MaySpeakOf(kUnknown, stream));
     const std::string plain = Without(kUnknown, stream);
     ASSERT_EQ(plain.size(), stream.size()) << length;
