@@ -30,13 +30,20 @@ class Subject:
 SUBJECTS: list[Subject] = []
 
 
-def subject(large: int, calls_per_batch: int = 100) -> Callable[[Callable[[Client, Connect, int], Calls]], None]:
+# A batch must last about a millisecond. The cost of a shorter one is mostly that of waking the server.
+def subject(large: int, calls_per_batch: int = 1000) -> Callable[[Callable[[Client, Connect, int], Calls]], None]:
     return lambda populate: SUBJECTS.append(Subject(populate.__name__.replace("_", " "), populate, large, calls_per_batch))
 
 
 def run(client: Client, commands: list[Command]) -> None:
     for command, reply in zip(commands, client.pipeline(commands)):
         assert not isinstance(reply, Error), f"{str(command)[:200]}: {reply}"
+
+
+def chosen(call: int, n: int) -> int:
+    """One of 100 members that are spread over the population. Every batch uses the same ones, so that they are in the processor's
+    cache at both sizes. Cache misses alone would make a lookup several times as expensive in the large population."""
+    return call % 100 * 7919 % n
 
 
 def library(name: str, functions: list[str]) -> str:
@@ -50,10 +57,10 @@ def wait_until_blocked(client: Client, count: int) -> None:
 @subject(10_000)
 def functions(client: Client, connect: Connect, n: int) -> Calls:
     run(client, [["FUNCTION", "LOAD", library(f"l{at}", [f"f{at + i}" for i in range(100)])] for at in range(0, n, 100)])
-    return {"FCALL": lambda i: [["FCALL", f"f{i * 7919 % n}", 0]]}
+    return {"FCALL": lambda i: [["FCALL", f"f{chosen(i, n)}", 0]]}
 
 
-@subject(4_000)
+@subject(4_000, calls_per_batch=100)
 def libraries(client: Client, connect: Connect, n: int) -> Calls:
     run(client, [["FUNCTION", "LOAD", library(f"l{i}", [f"f{i}"])] for i in range(n)])
     return {
@@ -67,10 +74,10 @@ def libraries(client: Client, connect: Connect, n: int) -> Calls:
 @subject(10_000)
 def scripts(client: Client, connect: Connect, n: int) -> Calls:
     digests = client.pipeline(["SCRIPT", "LOAD", f"return {i}"] for i in range(n))
-    return {"EVALSHA": lambda i: [["EVALSHA", digests[i * 7919 % n], 0]], "EVAL, new": lambda i: [["EVAL", f"return -{i}", 0]]}
+    return {"EVALSHA": lambda i: [["EVALSHA", digests[chosen(i, n)], 0]], "EVAL, new": lambda i: [["EVAL", f"return -{i}", 0]]}
 
 
-@subject(20_000)
+@subject(20_000, calls_per_batch=100)
 def groups(client: Client, connect: Connect, n: int) -> Calls:
     run(client, [["XADD", "s", f"{i + 1}-0", "f", "v"] for i in range(3000)])
     run(client, [["XGROUP", "CREATE", "s", f"g{i:06}", "$"] for i in range(n)])
@@ -140,7 +147,7 @@ def watchers(client: Client, connect: Connect, n: int) -> Calls:
 def users(client: Client, connect: Connect, n: int) -> Calls:
     run(client, [["ACL", "SETUSER", f"u{i}", "on", ">secret", "+@all", "~*"] for i in range(n)])
     return {
-        "AUTH": lambda i: [["AUTH", f"u{i * 7919 % n}", "secret"]],
+        "AUTH": lambda i: [["AUTH", f"u{chosen(i, n)}", "secret"]],
         "ACL SETUSER and DELUSER": lambda i: [["ACL", "SETUSER", "new", "on"], ["ACL", "DELUSER", "new"]],
     }
 
@@ -152,8 +159,8 @@ def channels(client: Client, connect: Connect, n: int) -> Calls:
         listener.send(command, *(f"c{i}" for i in range(n)))
         listener.read_many(n)
     return {
-        "PUBLISH": lambda i: [["PUBLISH", f"c{i % n}", "m"]],
-        "SPUBLISH": lambda i: [["SPUBLISH", f"c{i % n}", "m"]],
+        "PUBLISH": lambda i: [["PUBLISH", f"c{chosen(i, n)}", "m"]],
+        "SPUBLISH": lambda i: [["SPUBLISH", f"c{chosen(i, n)}", "m"]],
         "PUBSUB NUMSUB": lambda i: [["PUBSUB", "NUMSUB", "c1"]],
         "SUBSCRIBE and UNSUBSCRIBE": lambda i: [["SUBSCRIBE", "new"], ["UNSUBSCRIBE", "new"]],
     }

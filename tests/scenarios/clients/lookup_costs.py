@@ -9,6 +9,7 @@ from support.process import Server
 from support.scenario import equal
 
 SIZE_RATIO = 40
+ROUNDS = 3  # other work on the machine only adds time, so each size counts with its cheapest round
 GROWTH_MAX = 5  # a linear cost grows by up to SIZE_RATIO
 
 
@@ -22,6 +23,7 @@ def costs_on_new_server(options, subject, n):
 @pytest.mark.timed
 @pytest.mark.parametrize("subject", SUBJECTS, ids=lambda subject: subject.name.replace(" ", "_"))
 def test_many(options, subject):
-    small, large = (costs_on_new_server(options, subject, n) for n in (subject.large // SIZE_RATIO, subject.large))
+    rounds = [[costs_on_new_server(options, subject, n) for n in (subject.large // SIZE_RATIO, subject.large)] for _ in range(ROUNDS)]
+    small, large = ({label: min(costs[label] for costs in size) for label in size[0]} for size in zip(*rounds))
     growing = {label: f"{small[label]:.1f} -> {large[label]:.1f} us" for label in small if large[label] > GROWTH_MAX * small[label]}
     equal(growing, {}, "costs that grow")
