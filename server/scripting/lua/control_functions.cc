@@ -1,5 +1,5 @@
-// The standard functions that run other Lua code or the collector. These versions refuse bytecode, and do not let a
-// script catch its own termination.
+// The standard functions that run other Lua code or the collector. These versions limit the depth of C calls, refuse
+// bytecode, and do not let a script catch its own termination.
 #include <cstring>
 #include <string_view>
 
@@ -14,9 +14,11 @@ namespace {
 
 // As in Redis, the script receives the text of a command's error, not the table that carries it.
 int ProtectedCall(lua_State* lua) {
+  const Interpreter& self = Interpreter::Of(lua);
+  self.CheckStack(lua);
   if (lua_gettop(lua) == 0) lua_pushboolean(lua, 1);  // Redis's message names a boolean
   const int status = lua_pcall(lua, lua_gettop(lua) - 1, LUA_MULTRET, 0);
-  if (status != 0 && Interpreter::Of(lua).ended()) return lua_error(lua);
+  if (status != 0 && self.ended()) return lua_error(lua);
   lua_pushboolean(lua, status == 0);
   lua_insert(lua, 1);
   if (status != 0 && lua_istable(lua, -1)) {
@@ -37,12 +39,14 @@ int HandleError(lua_State* lua) {
 }
 
 int CallWithHandler(lua_State* lua) {
+  const Interpreter& self = Interpreter::Of(lua);
+  self.CheckStack(lua);
   luaL_checkany(lua, 2);
   lua_settop(lua, 2);
   if (lua_isfunction(lua, 2)) lua_pushcclosure(lua, HandleError, 1);
   lua_insert(lua, 1);
   const int status = lua_pcall(lua, 0, LUA_MULTRET, 1);
-  if (status != 0 && Interpreter::Of(lua).ended()) return lua_error(lua);
+  if (status != 0 && self.ended()) return lua_error(lua);
   lua_pushboolean(lua, status == 0);
   lua_replace(lua, 1);
   return lua_gettop(lua);
@@ -58,6 +62,7 @@ int ReturnFailure(lua_State* lua) {
 }
 
 int LoadString(lua_State* lua) {
+  Interpreter::Of(lua).CheckStack(lua);
   const std::string_view code = CheckText(lua, 1);
   return LoadText(lua, code, luaL_optstring(lua, 2, code.data())) == 0 ? 1 : ReturnFailure(lua);
 }
@@ -135,6 +140,7 @@ bool GrowStack(Interpreter& self, lua_State* thread, int slots) {
 // Passes the top `arguments` values to the coroutine. Returns the number of its results, or -1 with an error on top.
 int ResumeThread(lua_State* lua, lua_State* thread, int arguments) {
   Interpreter& self = Interpreter::Of(lua);
+  self.CheckStack(lua);
   self.Look(lua);  // every switch restarts the hook's count
   if (const char* const state = WhyNotResumable(lua, thread)) {
     lua_pushfstring(lua, "cannot resume %s coroutine", state);

@@ -92,8 +92,8 @@ class Interpreter : public std::enable_shared_from_this<Interpreter> {
   void Reserve(lua_State* lua, size_t bytes);
   // Raises Lua's own memory error, which calls no error handler.
   [[noreturn]] void FailForMemory(lua_State* lua);
-  // Lua allows 200 nested C calls. C functions check this if they recurse by themselves, or if they call Lua code
-  // with a large buffer on the stack.
+  // C functions check this if they recurse or call Lua code. Lua's own limit of 200 nested C calls is too much for a
+  // small stack.
   bool IsStackFull() const { return reinterpret_cast<uintptr_t>(__builtin_frame_address(0)) < stack_end_; }
   void CheckStack(lua_State* lua) const;
   // A full collection, during which the server stays responsive.

@@ -68,6 +68,7 @@ int Move(lua_State* lua) {
 }
 
 int ForEachIndex(lua_State* lua) {
+  Interpreter::Of(lua).CheckStack(lua);
   const int length = CheckLength(lua);
   luaL_checktype(lua, 2, LUA_TFUNCTION);
   Pacer pacer(lua);
@@ -172,6 +173,7 @@ class Sorter {
 
 int Sort(lua_State* lua) {
   constexpr int kLengthMax = 1 << 30;
+  Interpreter::Of(lua).CheckStack(lua);
   const int length = CheckLength(lua);
   luaL_argcheck(lua, length <= kLengthMax, kTable, "array too big");
   if (!lua_isnoneornil(lua, 2)) luaL_checktype(lua, 2, LUA_TFUNCTION);

@@ -38,7 +38,8 @@ def keys_are_kept(client, megabytes):
 
 
 @pytest.mark.extended
-def test_endless_recursion_is_an_error(options):
+@pytest.mark.parametrize("prefix", [(), ("prlimit", f"--stack={128 << 10}")], ids=["usual stack", "small stack"])
+def test_endless_recursion_is_an_error(options, prefix):
     recursions = [
         "local function f(s) return (s:gsub('.', f)) end return f('a')",
         "local t = {} setmetatable(t, {__index = function(_, k) return (k:gsub('.', t)) end}) return t.a",
@@ -46,6 +47,7 @@ def test_endless_recursion_is_an_error(options):
         "local function f() error(select(2, coroutine.resume(coroutine.create(f))), 0) end f()",
         "local function f() table.sort({1, 2}, f) end f()",
         "local function f() table.foreach({1}, f) end f()",
+        "local function f() table.foreachi({1}, f) end f()",
         "local function f() assert(load(f)) end f()",
         "local function f() error(select(2, pcall(f)), 0) end f()",
         "local function f() error(select(2, xpcall(f, type))) end f()",
@@ -60,7 +62,7 @@ def test_endless_recursion_is_an_error(options):
         "local j, deep = cjson.new(), string.rep('[', 7000) j.decode_max_depth(1e6) "
         "local function f() if not pcall(string.gsub, 'a', '.', f) and deep then local text = deep deep = nil j.decode(text) end error() end f()",
     ]
-    with lua_server(options) as (_, client):
+    with lua_server(options, prefix=prefix) as (_, client):
         for script in recursions:
             is_error(client("EVAL_RO", script, 0), "", script)
         client.ok("FUNCTION", "LOAD", library("f", recursions[0]))
