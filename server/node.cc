@@ -481,6 +481,7 @@ int Node::Run(const StartHooks& hooks) {
     return 1;
   }
   p.replication.deployment().LoadOrCreate();
+  p.replication.replicas().LoadReplicasWithoutExpiry();
   if (p.bus != nullptr) p.bus->DatasetLoaded();
   p.services.scripts.functions().CompileAll();  // so that the log of the start names unusable libraries
   if (!p.config.replicaof_host.empty() && p.bus == nullptr)

@@ -536,6 +536,7 @@ void Replicas::Cron() {
   const auto all = replicas_;
   for (Session* session : all) CronOf(*session);
   if (!services_.replication.is_replica()) ForgetReplicasWithoutExpiry();
+  SaveReplicasWithoutExpiry();
   if (services_.replication.backlog() != nullptr) {
     backlog_file_.Cron();
     if (backlog_file_.must_be_freed()) GiveUpBacklogFile();

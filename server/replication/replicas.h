@@ -104,6 +104,8 @@ class Replicas {
   // Whether a replica has come online or was probed since the last call.
   bool TakeHasChangedReplicas() { return std::exchange(has_changed_replicas_, false); }
   void OnPing(std::string_view text);
+  // After the dataset is loaded. The replicas that the last run knew get repl-timeout to return.
+  void LoadReplicasWithoutExpiry();
   // The other replicas of the former primary get repl-timeout to follow this node.
   void OnPromotion();
   // Begins to learn what another server can store. Its ReplicaSide::probe exists until the result is there.
@@ -166,6 +168,7 @@ class Replicas {
   void NoteDeparture(const Session& session);
   void NoteReplicaWithoutExpiry(std::string_view endpoint);
   void ForgetReplicasWithoutExpiry();
+  void SaveReplicasWithoutExpiry();
   static bool Acknowledges(const Session& session, int64_t offset);
   bool MayMoreReplicasCome() const;
   void StartSnapshotIfDue();
@@ -202,6 +205,7 @@ class Replicas {
   std::unique_ptr<Snapshot> snapshot_;
   StreamFeatures features_;
   std::map<std::string, int64_t> seen_without_expiry_ms_;  // by endpoint
+  std::string saved_without_expiry_;                       // the text of their file
   int64_t next_refusal_log_ms_ = 0;
   bool has_changed_replicas_ = false;
 };

@@ -3,15 +3,21 @@
 //
 // An expiry that is set during a short break of its link, or just after a failover, would lock such a replica out. It
 // could still be elected, with old data. So a primary remembers it for repl-timeout, and names it to the other replicas
-// in the PINGs of the stream.
+// in the PINGs of the stream. A file keeps the names across a restart.
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <set>
 
+#include "cluster/base/text.h"
+#include "persistence/files/atomic_file.h"
 #include "server/config/config.h"
 #include "server/net/event_loop.h"
+#include "server/records/log.h"
 #include "server/replication/replica_probe.h"
 #include "server/replication/replicas.h"
+#include "server/threads/disk_thread.h"
 
 namespace tessera {
 namespace {
@@ -23,6 +29,10 @@ constexpr std::string_view kWithoutExpiryPrefix = "tessera-replica-without-field
 
 bool IsWithoutExpiry(const Session::ReplicaSide& side) {
   return !side.only_image && !side.awaits_first_probe() && !side.features.Knows(store::kFieldExpiry);
+}
+
+std::string OlderReplicasFile(const config::Config& config) {
+  return fmt::format(".{}.older-replicas", config.dbfilename);
 }
 
 std::string NeedsOtherReplica(std::string_view endpoint, std::string_view state) {
@@ -60,6 +70,35 @@ void Replicas::NoteDeparture(const Session& session) {
 void Replicas::ForgetReplicasWithoutExpiry() {
   const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.repl_timeout * 1000;
   std::erase_if(seen_without_expiry_ms_, [long_ago_ms](const auto& entry) { return entry.second < long_ago_ms; });
+}
+
+void Replicas::LoadReplicasWithoutExpiry() {
+  const auto text = persistence::ReadFile(files_, OlderReplicasFile(services_.config));
+  if (!text.ok()) return;
+  saved_without_expiry_ = *text;
+  for (const std::string_view endpoint : cluster::Split(*text, '\n', /*skip_empty=*/true))
+    NoteReplicaWithoutExpiry(endpoint);
+}
+
+void Replicas::SaveReplicasWithoutExpiry() {
+  std::set<std::string> endpoints;
+  for (const auto& [endpoint, seen_ms] : seen_without_expiry_ms_) endpoints.insert(endpoint);
+  for (const Session* session : replicas_) {
+    if (session->replica->awaits_first_probe()) return;  // it may be one that the file names
+    if (IsWithoutExpiry(*session->replica)) endpoints.insert(EndpointOf(*session));
+  }
+  std::string text;
+  for (const std::string& endpoint : endpoints) text.append(endpoint).push_back('\n');
+  if (text == saved_without_expiry_) return;
+  saved_without_expiry_ = text;
+  const auto status = std::make_shared<persistence::Status>();
+  const auto write = [&files = files_, path = OlderReplicasFile(services_.config), text, status] {
+    *status = text.empty() ? files.Remove(path) : persistence::ReplaceFile(files, path, text);
+  };
+  disk_.Run(write, [status] {
+    if (!status->ok() && status->code() != ENOENT)
+      log::Notice("The list of replicas without hash field expiry cannot be saved: {}", status->text());
+  });
 }
 
 void Replicas::OnPromotion() {

@@ -165,6 +165,28 @@ def test_another_server_at_the_replicas_address_does_not_count(options, other):
 
 
 @pytest.mark.against("redis-7.2")
+@pytest.mark.parametrize("end", [Server.terminate, Server.kill], ids=["stop", "crash"])
+def test_a_restart_does_not_lock_such_a_replica_out(options, end):
+    primary = primary_with_hash(options, appendonly="yes")
+    names = primary.path(".dump.rdb.older-replicas")
+    replica = replica_of(options.reference, primary)
+    wait_until_caught_up(primary, replica)
+    eventually(lambda: os.path.exists(names))
+    replica.stop()
+    for _ in range(2):
+        end(primary)
+        primary.start()
+        contains(expire(primary).decode(), f"replica {replica.address} was connected")
+    primary.call("SET", "key", 1)
+    replica.cont()
+    eventually(lambda: replica.client()("GET", "key") == b"1", 60, "the replica returns")
+
+    replica.kill()
+    give_up_absent_replicas(primary)
+    eventually(lambda: not os.path.exists(names), 60, "the file is removed")
+
+
+@pytest.mark.against("redis-7.2")
 def test_a_failover_does_not_lock_such_a_replica_out(options):
     cluster = Shards(options.server)
     successor, other = cluster.add_replica(cluster.source), cluster.add_replica(cluster.source, options.reference)
