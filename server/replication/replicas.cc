@@ -267,7 +267,7 @@ void Replicas::Synchronise(Session& session, std::string_view id, int64_t reques
   side.acknowledged_ms = loop_.now().mono_ms();
   if (std::find(replicas_.begin(), replicas_.end(), &session) == replicas_.end()) replicas_.push_back(&session);
   side.old_protocol = id.empty();
-  seen_without_expiry_ms_.erase(EndpointOf(session));
+  NoteReplicaIfAble(session);
   if (services_.config.repl_disable_tcp_nodelay && !session.unix_socket) {
     const int off = 0;
     setsockopt(session.link->figures().fd, IPPROTO_TCP, TCP_NODELAY, &off, sizeof off);

@@ -25,6 +25,7 @@
 #include "server/clients/session.h"
 #include "server/execution/services.h"
 #include "server/execution/stream.h"
+#include "server/replication/older_replicas_file.h"
 #include "server/replication/stream_features.h"
 #include "server/replication/stream_filter.h"
 
@@ -167,6 +168,8 @@ class Replicas {
   static std::string EndpointOf(const Session& session);
   void NoteDeparture(const Session& session);
   void NoteReplicaWithoutExpiry(std::string_view endpoint);
+  void NoteReplicaIfAble(const Session& session);
+  bool IsLongAgo(int64_t seen_ms) const;
   void ForgetReplicasWithoutExpiry();
   void SaveReplicasWithoutExpiry();
   static bool Acknowledges(const Session& session, int64_t offset);
@@ -205,7 +208,7 @@ class Replicas {
   std::unique_ptr<Snapshot> snapshot_;
   StreamFeatures features_;
   std::map<std::string, int64_t> seen_without_expiry_ms_;  // by endpoint
-  std::string saved_without_expiry_;                       // the text of their file
+  OlderReplicasFile older_replicas_file_{services_.config, disk_, files_};
   int64_t next_refusal_log_ms_ = 0;
   bool has_changed_replicas_ = false;
 };

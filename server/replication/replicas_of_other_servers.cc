@@ -7,17 +7,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <set>
 
-#include "cluster/base/text.h"
-#include "persistence/files/atomic_file.h"
 #include "server/config/config.h"
 #include "server/net/event_loop.h"
-#include "server/records/log.h"
 #include "server/replication/replica_probe.h"
 #include "server/replication/replicas.h"
-#include "server/threads/disk_thread.h"
 
 namespace tessera {
 namespace {
@@ -29,10 +23,6 @@ constexpr std::string_view kWithoutExpiryPrefix = "tessera-replica-without-field
 
 bool IsWithoutExpiry(const Session::ReplicaSide& side) {
   return !side.only_image && !side.awaits_first_probe() && !side.features.Knows(store::kFieldExpiry);
-}
-
-std::string OlderReplicasFile(const config::Config& config) {
-  return fmt::format(".{}.older-replicas", config.dbfilename);
 }
 
 std::string NeedsOtherReplica(std::string_view endpoint, std::string_view state) {
@@ -48,10 +38,11 @@ void Replicas::Probe(Session& session) {
   if (side.port == 0 || session.unix_socket) return;
   // Not the announced address, with which a replica could direct this node to any host.
   const PeerAddress address = {PeerIpOf(session), side.port, session.tls};
-  side.probe = ProbeReplica(services_.peers, address, [this, &side](const ProbedReplica& found) {
+  side.probe = ProbeReplica(services_.peers, address, [this, &session, &side](const ProbedReplica& found) {
     if (found.has_field_expiry.value_or(false)) side.features.AddCapability(store::kFieldExpiry.capability);
     if (!found.has_field_expiry && !side.features.Knows(store::kFieldExpiry))
       side.next_probe_ms = loop_.now().mono_ms() + kProbeAgainMs;
+    NoteReplicaIfAble(session);
     side.back_lengths = found.back_lengths;
     side.was_probed = has_changed_replicas_ = true;
     side.probe.reset();
@@ -63,42 +54,32 @@ void Replicas::NoteReplicaWithoutExpiry(std::string_view endpoint) {
   seen_without_expiry_ms_[std::string(endpoint)] = loop_.now().mono_ms();
 }
 
+void Replicas::NoteReplicaIfAble(const Session& session) {
+  if (session.replica->features.Knows(store::kFieldExpiry)) seen_without_expiry_ms_.erase(EndpointOf(session));
+}
+
 void Replicas::NoteDeparture(const Session& session) {
   if (IsWithoutExpiry(*session.replica) && !HasOtherConnection(session)) NoteReplicaWithoutExpiry(EndpointOf(session));
 }
 
+bool Replicas::IsLongAgo(int64_t seen_ms) const {
+  return loop_.now().mono_ms() - seen_ms > services_.config.repl_timeout * 1000;
+}
+
 void Replicas::ForgetReplicasWithoutExpiry() {
-  const int64_t long_ago_ms = loop_.now().mono_ms() - services_.config.repl_timeout * 1000;
-  std::erase_if(seen_without_expiry_ms_, [long_ago_ms](const auto& entry) { return entry.second < long_ago_ms; });
+  std::erase_if(seen_without_expiry_ms_, [this](const auto& entry) { return IsLongAgo(entry.second); });
 }
 
 void Replicas::LoadReplicasWithoutExpiry() {
-  const auto text = persistence::ReadFile(files_, OlderReplicasFile(services_.config));
-  if (!text.ok()) return;
-  saved_without_expiry_ = *text;
-  for (const std::string_view endpoint : cluster::Split(*text, '\n', /*skip_empty=*/true))
-    NoteReplicaWithoutExpiry(endpoint);
+  for (const std::string& endpoint : older_replicas_file_.Load()) NoteReplicaWithoutExpiry(endpoint);
 }
 
 void Replicas::SaveReplicasWithoutExpiry() {
-  std::set<std::string> endpoints;
+  OlderReplicasFile::Endpoints endpoints;
   for (const auto& [endpoint, seen_ms] : seen_without_expiry_ms_) endpoints.insert(endpoint);
-  for (const Session* session : replicas_) {
-    if (session->replica->awaits_first_probe()) return;  // it may be one that the file names
+  for (const Session* session : replicas_)
     if (IsWithoutExpiry(*session->replica)) endpoints.insert(EndpointOf(*session));
-  }
-  std::string text;
-  for (const std::string& endpoint : endpoints) text.append(endpoint).push_back('\n');
-  if (text == saved_without_expiry_) return;
-  saved_without_expiry_ = text;
-  const auto status = std::make_shared<persistence::Status>();
-  const auto write = [&files = files_, path = OlderReplicasFile(services_.config), text, status] {
-    *status = text.empty() ? files.Remove(path) : persistence::ReplaceFile(files, path, text);
-  };
-  disk_.Run(write, [status] {
-    if (!status->ok() && status->code() != ENOENT)
-      log::Notice("The list of replicas without hash field expiry cannot be saved: {}", status->text());
-  });
+  older_replicas_file_.Update(endpoints, loop_.now().mono_ms());
 }
 
 void Replicas::OnPromotion() {
@@ -127,8 +108,10 @@ std::string Replicas::RefusalOfFieldExpiry() const {
     if (!session->replica->only_image && !session->replica->features.Knows(store::kFieldExpiry))
       return NeedsOtherReplica(EndpointOf(*session), "is connected");
   // If a field has an expiry, such a replica is locked out already.
-  if (seen_without_expiry_ms_.empty() || services_.keyspace.Has(store::kFieldExpiry)) return {};
-  return NeedsOtherReplica(seen_without_expiry_ms_.begin()->first, "was connected within repl-timeout");
+  for (const auto& [endpoint, seen_ms] : seen_without_expiry_ms_)
+    if (!IsLongAgo(seen_ms) && !services_.keyspace.Has(store::kFieldExpiry))
+      return NeedsOtherReplica(endpoint, "was connected within repl-timeout");
+  return {};
 }
 
 }  // namespace tessera

@@ -2,6 +2,8 @@
 
 import os
 import re
+import socket
+from pathlib import Path
 
 import pytest
 
@@ -47,6 +49,10 @@ def wait_for_ping(primary, replica):
     """Nothing else may be written meanwhile."""
     offset = int(primary.info("replication")["master_repl_offset"])
     eventually(lambda: int(replica.info("replication")["master_repl_offset"]) > offset, 60, f"{replica} gets a PING")
+
+
+def stored_replicas(server, directory=None):
+    return [path.read_text() for path in Path(directory or server.directory).glob(".*.older-replicas")]
 
 
 def wait_for_refusal(replica):
@@ -168,10 +174,10 @@ def test_another_server_at_the_replicas_address_does_not_count(options, other):
 @pytest.mark.parametrize("end", [Server.terminate, Server.kill], ids=["stop", "crash"])
 def test_a_restart_does_not_lock_such_a_replica_out(options, end):
     primary = primary_with_hash(options, appendonly="yes")
-    names = primary.path(".dump.rdb.older-replicas")
     replica = replica_of(options.reference, primary)
     wait_until_caught_up(primary, replica)
-    eventually(lambda: os.path.exists(names))
+    eventually(lambda: stored_replicas(primary) == [f"{replica.address}\n"])
+    equal(expire(primary_with_hash(options, directory=primary.directory, save="")), [1], "another server in the directory")
     replica.stop()
     for _ in range(2):
         end(primary)
@@ -183,7 +189,54 @@ def test_a_restart_does_not_lock_such_a_replica_out(options, end):
 
     replica.kill()
     give_up_absent_replicas(primary)
-    eventually(lambda: not os.path.exists(names), 60, "the file is removed")
+    eventually(lambda: not stored_replicas(primary), 60, "the file is removed")
+
+
+@pytest.mark.against("redis-7.2")
+def test_the_stored_replicas_follow_dir_although_a_write_fails(options):
+    primary, new = primary_with_hash(options, enable_protected_configs="yes"), temporary_directory()
+    replica = replica_of(options.reference, primary)
+    eventually(lambda: stored_replicas(primary))
+    obstacle = Path(new, f".dump.rdb.{primary.port}.older-replicas.tmp")
+    obstacle.mkdir()
+    primary.call("CONFIG", "SET", "dir", new)
+    eventually(lambda: "without hash field expiry cannot be saved" in primary.log())
+    obstacle.rmdir()
+    eventually(lambda: not stored_replicas(primary), 60, "the old file is removed")
+    equal(stored_replicas(primary, new), [f"{replica.address}\n"])
+
+
+def test_invalid_lines_among_the_stored_replicas_are_ignored(options):
+    primary = Server(options.server)
+    Path(primary.path(f".dump.rdb.{primary.port}.older-replicas")).write_bytes(b"\0" * 64 + b"\nhost:port\n")
+    primary.start().call("HSET", "hash", "a", 1)
+    equal(expire(primary), [1])
+    eventually(lambda: not stored_replicas(primary), 60, "the file is removed")
+
+
+@pytest.mark.against("redis-7.2")
+def test_a_break_during_the_probe_does_not_lock_such_a_replica_out(options):
+    primary = primary_with_hash(options)
+    with socket.socket() as silent, Proxy(primary.port) as proxy:
+        silent.bind(("127.0.0.1", 0))
+        wait_until_caught_up(primary, replica_of(options.reference, proxy, replica_announce_port=silent.getsockname()[1]))
+        silent.listen()  # the next probe gets no reply
+        for change, count in ((proxy.refuse, "0"), (proxy.accept, "1"), (proxy.refuse, "0")):
+            change()
+            eventually(lambda count=count: primary.info("replication")["connected_slaves"] == count)
+        contains(expire(primary).decode(), "was connected")
+
+
+@pytest.mark.against("redis-7.2")
+def test_a_writable_replica_without_a_primary_forgets_such_a_replica(options):
+    primary = primary_with_hash(options, repl_ping_replica_period=1)
+    writable, other = replica_of(options.server, primary, replica_read_only="no"), replica_of(options.reference, primary)
+    for replica in (writable, other):
+        wait_until_caught_up(primary, replica)
+    eventually(lambda: stored_replicas(writable))
+    primary.kill()
+    contains(expire(writable).decode(), f"replica {other.address} was connected")
+    give_up_absent_replicas(writable)
 
 
 @pytest.mark.against("redis-7.2")
