@@ -25,38 +25,48 @@ bool IsEndpoint(std::string_view line) {
 }  // namespace
 
 // Servers may share a directory. Cluster nodes then have different RDB files, and their ports may change. Other
-// servers may have the same RDB file, and their replicas know them by the port.
-std::string OlderReplicasFile::Path() const {
-  const int64_t port = config_.port != 0 ? config_.port : config_.tls_port;
-  const std::string owner =
-      config_.cluster_enabled ? config_.dbfilename : fmt::format("{}.{}", config_.dbfilename, port);
-  return persistence::JoinPath(config_.dir, fmt::format(".{}.older-replicas", owner));
+// servers may have the same RDB file, and a replica knows them by one of their ports.
+OlderReplicasFile::Paths OlderReplicasFile::CurrentPaths() const {
+  const std::string prefix = persistence::JoinPath(config_.dir, "." + config_.dbfilename);
+  if (config_.cluster_enabled) return {prefix + ".older-replicas"};
+  Paths paths;
+  for (const int64_t port : {config_.port, config_.tls_port})
+    if (port != 0) paths.insert(fmt::format("{}.{}.older-replicas", prefix, port));
+  return paths;
 }
 
 OlderReplicasFile::Endpoints OlderReplicasFile::Load() {
-  const auto text = persistence::ReadFile(files_, Path(), kFileBytesMax);
-  if (!text.ok()) return {};
-  saved_ = {Path(), *text};
+  start_paths_ = CurrentPaths();
   Endpoints endpoints;
-  for (const std::string_view line : cluster::Split(*text, '\n', /*skip_empty=*/true))
-    if (IsEndpoint(line)) endpoints.emplace(line);
+  for (const std::string& path : start_paths_) {
+    const auto text = persistence::ReadFile(files_, path, kFileBytesMax);
+    if (!text.ok()) continue;
+    saved_.paths.insert(path);
+    for (const std::string_view line : cluster::Split(*text, '\n', /*skip_empty=*/true))
+      if (IsEndpoint(line)) endpoints.emplace(line);
+  }
   return endpoints;
 }
 
 void OlderReplicasFile::Update(const Endpoints& endpoints, int64_t now_ms) {
   if (is_writing_ || now_ms < retry_ms_) return;
-  const Contents wanted =
-      endpoints.empty() ? Contents() : Contents{Path(), fmt::format("{}\n", fmt::join(endpoints, "\n"))};
+  Contents wanted;
+  if (!endpoints.empty()) {
+    wanted = {CurrentPaths(), fmt::format("{}\n", fmt::join(endpoints, "\n"))};
+    wanted.paths.insert(start_paths_.begin(), start_paths_.end());
+  }
   if (wanted == saved_) return;
   is_writing_ = true;
   const auto status = std::make_shared<persistence::Status>();
-  const auto write = [&files = files_, old_path = saved_.path, wanted, status] {
-    if (!wanted.path.empty()) *status = persistence::ReplaceFile(files, wanted.path, wanted.text);
-    if (status->ok() && !old_path.empty() && old_path != wanted.path) static_cast<void>(files.Remove(old_path));
+  const auto write = [&files = files_, old_paths = saved_.paths, wanted, status] {
+    for (const std::string& path : wanted.paths)
+      if (auto written = persistence::ReplaceFile(files, path, wanted.text); !written.ok()) *status = written;
+    for (const std::string& path : old_paths)
+      if (!wanted.paths.contains(path)) static_cast<void>(files.Remove(path));
   };
   disk_.Run(write, [this, wanted, status, now_ms] {
     is_writing_ = false;
-    if (status->ok()) saved_ = wanted;
+    saved_ = {wanted.paths, status->ok() ? wanted.text : ""};
     if (!status->ok() && retry_ms_ == 0)
       log::Notice("The list of replicas without hash field expiry cannot be saved: {}", status->text());
     retry_ms_ = status->ok() ? 0 : now_ms + kWriteAgainMs;

@@ -23,20 +23,23 @@ class OlderReplicasFile {
       : config_(config), disk_(disk), files_(files) {}
 
   Endpoints Load();
-  // Call it regularly. It writes only after a change of the endpoints or of the file's path, and after a failure.
+  // Call it regularly. It writes only after a change of the endpoints or of the file's names, and after a failure.
   void Update(const Endpoints& endpoints, int64_t now_ms);
 
  private:
+  using Paths = std::set<std::string>;
   struct Contents {
-    std::string path, text;  // both empty: there is no file
+    Paths paths;  // each has the same text
+    std::string text;
     bool operator==(const Contents&) const = default;
   };
 
-  std::string Path() const;
+  Paths CurrentPaths() const;
 
   const config::Config& config_;
   DiskThread& disk_;
   persistence::FileSystem& files_;
+  Paths start_paths_;  // the next start uses them if it undoes a CONFIG SET
   Contents saved_;
   bool is_writing_ = false;
   int64_t retry_ms_ = 0;  // 0: the last write has succeeded

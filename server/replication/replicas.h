@@ -185,6 +185,7 @@ class Replicas {
   size_t MemoryBeyondBacklog(int64_t from) const;
   bool IsFarBehind(const Session& session) const;
   bool AwaitsReplicas() const;
+  int64_t EndOfRestartMs() const;
   int64_t ResumesFrom(const Session& session) const;
   bool HasOtherConnection(const Session& session) const;
   void Await(const Session& session);

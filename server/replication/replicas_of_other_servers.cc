@@ -71,7 +71,7 @@ void Replicas::ForgetReplicasWithoutExpiry() {
 }
 
 void Replicas::LoadReplicasWithoutExpiry() {
-  for (const std::string& endpoint : older_replicas_file_.Load()) NoteReplicaWithoutExpiry(endpoint);
+  for (const std::string& endpoint : older_replicas_file_.Load()) seen_without_expiry_ms_[endpoint] = EndOfRestartMs();
 }
 
 void Replicas::SaveReplicasWithoutExpiry() {

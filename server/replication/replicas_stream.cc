@@ -256,12 +256,15 @@ void Replicas::AwaitFormerPrimary(const std::string& host, uint16_t port) {
                              .left_ms = loop_.now().mono_ms()});
 }
 
+// No replica can connect while a restarted node waits for one that does not respond (cluster/copies/restart.h).
+int64_t Replicas::EndOfRestartMs() const {
+  return loop_.now().mono_ms() + (services_.is_standalone() ? 0 : services_.config.cluster_node_timeout);
+}
+
 void Replicas::AwaitFormerReplicas() {
   if (!AwaitsReplicas()) return;
   const Backlog& backlog = *services_.replication.backlog();
-  // No replica can connect while this node waits for one that does not respond (cluster/copies/restart.h).
-  const int64_t refuses_ms = services_.is_standalone() ? 0 : services_.config.cluster_node_timeout;
-  absent_->AddUnknown({.from = backlog.first(), .to = backlog.end(), .left_ms = loop_.now().mono_ms() + refuses_ms});
+  absent_->AddUnknown({.from = backlog.first(), .to = backlog.end(), .left_ms = EndOfRestartMs()});
 }
 
 void Replicas::NoteReturn(Session& session, int64_t offset) {

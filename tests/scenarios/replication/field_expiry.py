@@ -188,8 +188,9 @@ def test_a_restart_does_not_lock_such_a_replica_out(options, end):
     eventually(lambda: replica.client()("GET", "key") == b"1", 60, "the replica returns")
 
     replica.kill()
-    give_up_absent_replicas(primary)
+    primary.call("CONFIG", "SET", "repl-timeout", 1)
     eventually(lambda: not stored_replicas(primary), 60, "the file is removed")
+    equal(expire(primary), [1])
 
 
 @pytest.mark.against("redis-7.2")
@@ -202,8 +203,23 @@ def test_the_stored_replicas_follow_dir_although_a_write_fails(options):
     primary.call("CONFIG", "SET", "dir", new)
     eventually(lambda: "without hash field expiry cannot be saved" in primary.log())
     obstacle.rmdir()
-    eventually(lambda: not stored_replicas(primary), 60, "the old file is removed")
-    equal(stored_replicas(primary, new), [f"{replica.address}\n"])
+    eventually(lambda: stored_replicas(primary, new) == [f"{replica.address}\n"])
+    equal(stored_replicas(primary), [f"{replica.address}\n"], "for a start with the old dir")
+    replica.kill()
+    primary.call("CONFIG", "SET", "repl-timeout", 1)
+    eventually(lambda: not stored_replicas(primary) + stored_replicas(primary, new), 60, "both files are removed")
+
+
+@pytest.mark.against("redis-7.2")
+def test_the_stored_replicas_outlast_a_change_of_the_unused_port(options):
+    tls, port = Authority().server_options(), free_port()
+    primary = primary_with_hash(options, appendonly="yes", tls_port=port, **tls)
+    replica = Server(options.reference, replicaof=["127.0.0.1", port], tls_replication="yes", **tls).start()
+    eventually(lambda: len(stored_replicas(primary)) == 2)
+    replica.stop()
+    primary.terminate()
+    primary.port = free_port()
+    contains(expire(primary.start()).decode(), "was connected")
 
 
 def test_invalid_lines_among_the_stored_replicas_are_ignored(options):
