@@ -58,9 +58,11 @@ void OlderReplicasFile::Update(const Endpoints& endpoints, int64_t now_ms) {
   if (wanted == saved_) return;
   is_writing_ = true;
   const auto status = std::make_shared<persistence::Status>();
-  const auto write = [&files = files_, old_paths = saved_.paths, wanted, status] {
-    for (const std::string& path : wanted.paths)
-      if (auto written = persistence::ReplaceFile(files, path, wanted.text); !written.ok()) *status = written;
+  const auto write = [&files = files_, old_paths = saved_.paths, current = CurrentPaths(), wanted, status] {
+    for (const std::string& path : wanted.paths) {
+      const persistence::Status written = persistence::ReplaceFile(files, path, wanted.text);
+      if (!written.ok() && current.contains(path)) *status = written;  // an earlier dir may be gone
+    }
     for (const std::string& path : old_paths)
       if (!wanted.paths.contains(path)) static_cast<void>(files.Remove(path));
   };
