@@ -1,6 +1,7 @@
 #include "server/replication/older_replicas_file.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <memory>
 
