@@ -234,8 +234,12 @@ def test_a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
     call(cluster, "SET", "{b}key", "acknowledged")
     acceptance = re.compile(rb",1:0:\w{40}:%d-" % SLOT)
 
-    def has_accepted():
-        return any(acceptance.search(path.read_bytes()) for path in Path(target.directory).glob("nodes.conf*"))
+    def outcome():
+        """A start does not read the spare file. A call can miss the acceptance while the target replaces its files."""
+        stored = [path for path in Path(target.directory).glob("nodes.conf*") if path.suffix != ".spare"]
+        if any(acceptance.search(path.read_bytes()) for path in stored):
+            return "accepted"
+        return "failed" if last_migration(source)["state"] == b"failed" else None
 
     def accept_without_a_majority():
         """Fails if the grant has expired meanwhile."""
@@ -248,8 +252,7 @@ def test_a_target_that_restarts_keeps_the_keys_of_accepted_slots(options):
         finally:
             drop_bus_messages([target], DROP_NONE)
             target.call("DEBUG", "CLUSTERLINK", "KILL", "TO", node_id(source))  # its ping was lost
-        eventually(lambda: has_accepted() or last_migration(source)["state"] == b"failed", 60, ignore=(OSError,))
-        return has_accepted()
+        return eventually(outcome, 60) == "accepted"
 
     eventually(accept_without_a_majority, 120, interval_s=1, ignore=NOT_READY)
     target.kill()
