@@ -94,7 +94,8 @@ tessera_test(sim TARGET simulator LIBS tessera_sim)
 list(REMOVE_ITEM unit_programs processor_tests)  # it has options of its own
 share_precompiled_headers("${unit_programs}" <filesystem> <gtest/gtest.h>)
 set_tests_properties(store/slow PROPERTIES COST 500)
-set_tests_properties(sim sim/slow PROPERTIES LABELS seeds COST 500)
+# Two runs of one program that start together would choose the same name for their reports.
+set_tests_properties(sim sim/slow PROPERTIES LABELS seeds COST 500 RESOURCE_LOCK sim_report)
 # Every rare branch must be reached, for which some hundreds of runs are needed.
 add_test(NAME sim_lives COMMAND sim --seed 1 --seeds 800 --keep-going --require-branches)
 add_test(NAME sim_groups COMMAND sim --shape group --seed 1 --seeds 200 --keep-going)
