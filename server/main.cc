@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -20,7 +19,6 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/aof/recovery.h"
 #include "persistence/files/posix_file_system.h"
 #include "server/acl/users.h"
 #include "server/all_types.h"
@@ -34,10 +32,8 @@
 #include "server/config/option_warnings.h"
 #include "server/config/options.h"
 #include "server/config/special_options.h"
-#include "server/durability/append_only_file.h"
+#include "server/durability/data_files.h"
 #include "server/durability/file_check.h"
-#include "server/durability/left_files.h"
-#include "server/durability/node_file_names.h"
 #include "server/memory/container_memory.h"
 #include "server/memory/memory_usage.h"
 #include "server/net/tls_memory.h"
@@ -107,58 +103,6 @@ int PrintOption(std::string_view name, std::span<const std::string_view> args) {
     return 1;
   fmt::print("{}\n", tessera::config::OptionText(options.config(), *option));
   return 0;
-}
-
-// Links the RDB file to a backup name if it is newer than the AOF, because the next save replaces it. The times do not
-// prove that its data is newer: an idle server with the AOF on leaves the same files. So the AOF is still loaded.
-void KeepNewerRdb(const tessera::persistence::RecoveryPlan& aof, const Config& config) {
-  namespace fs = std::filesystem;
-  constexpr std::chrono::seconds kMargin(2);  // a shutdown writes the RDB file right after the AOF
-  const std::string& rdb = config.dbfilename;
-  std::error_code error;
-  const fs::file_time_type saved = fs::last_write_time(rdb, error);
-  if (error || aof.files.empty()) return;
-  const auto is_recent = [&](const auto& file) { return fs::last_write_time(file.path, error) >= saved - kMargin; };
-  if (std::ranges::any_of(aof.files, is_recent)) return;
-
-  const std::string backup = rdb + ".before-aof";
-  if (!fs::exists(backup, error)) {
-    fs::create_hard_link(rdb, backup, error);
-    if (error) fs::rename(rdb, backup, error);  // some file systems have no hard links
-  } else if (!fs::equivalent(rdb, backup, error)) {
-    error = std::make_error_code(std::errc::file_exists);
-  }
-  const std::string newer =
-      fmt::format("{} is newer than the append-only file {}, which is loaded. That is normal after an idle period", rdb,
-                  aof.files.back().path);
-  if (error) {
-    tessera::log::Warning(
-        "{}. It cannot be kept as {}: {}. If the last server here ran with the AOF off, copy {} before the next save",
-        newer, backup, error.message(), rdb);
-    return;
-  }
-  tessera::log::Warning(
-      "{0}. It is kept as {1}. If the last server here ran with the AOF off, that file has the newer data. To use it, "
-      "stop the server, move {2} away, and rename {1} to {3}. Otherwise you can delete it",
-      newer, backup, tessera::AppendOnlyFile::PathsOf(config).append_directory, rdb);
-}
-
-// Older images ignored the variables that turn on the AOF, and so their data is in the RDB file. Returns true if there
-// is no AOF, so that the server must load the RDB file first.
-bool PrepareForAof(tessera::persistence::FileSystem& files, const Config& config) {
-  const auto plan = tessera::persistence::PlanRecovery(
-      files,
-      {.aof = tessera::AppendOnlyFile::PathsOf(config), .rdb_file_name = config.dbfilename, .append_only = true});
-  if (!plan.ok()) return false;  // loading reports the error
-  KeepNewerRdb(*plan, config);
-  return !plan->ignored_rdb.empty();
-}
-
-void TurnOnAof(tessera::config::Options& options) {
-  tessera::log::Notice("The data came from {}, because there is no append-only file yet. Creating one now",
-                       options.config().dbfilename);
-  constexpr std::string_view kChange[] = {"appendonly", "yes"};
-  if (const std::string error = options.Set(kChange, {}); !error.empty()) tessera::log::Warning("{}", error);
 }
 
 int CheckFiles(bool is_aof, std::span<const std::string_view> paths) {
@@ -259,15 +203,12 @@ int main(int argc, char** argv) {
   for (const auto& warning : tessera::config::OptionWarnings(config)) warnings.push_back(warning.text);
   for (const std::string& warning : warnings) tessera::log::Warning("Configuration: {}", warning);
 
-  tessera::persistence::PosixFileSystem files;
-  tessera::RemoveLeftImages(files, ".");
-  if (const tessera::Error error = tessera::ChooseNodeFileNames(options.mutable_config())) {
+  tessera::DataFiles files;
+  if (const tessera::Error error = files.Prepare(options.mutable_config())) {
     tessera::log::Warning("{}. Exiting.", error.text());
     return 1;
   }
   tessera::TakeSharedAppendOnly(files, options.mutable_config());
-  const bool aof_after_loading = config.appendonly && environment.Decided("appendonly") && PrepareForAof(files, config);
-  if (aof_after_loading) options.mutable_config().appendonly = false;
   const bool first_start = access(config.cluster_config_file.c_str(), F_OK) != 0;
 
   std::string pidfile = config.pidfile;
@@ -284,13 +225,12 @@ int main(int argc, char** argv) {
     if (daemon) daemon->Started();
   };
   const auto loaded = [&] {
-    if (aof_after_loading) TurnOnAof(options);
     if (const auto& plan = environment.cluster_plan()) tessera::StartClusterCreator(*plan, config, first_start);
   };
   std::optional<tessera::Node> node;
   int exit_code = 1;
   try {
-    exit_code = node.emplace(options).Run({check, listening, loaded});
+    exit_code = node.emplace(options, files).Run({check, listening, loaded});
   } catch (const tessera::ThreadError& error) {
     tessera::log::Warning("The server {}. Exiting.", error.what());
   }

@@ -23,7 +23,6 @@
 #include "server/config/special_options.h"
 #include "server/config/wait_limit.h"
 #include "server/durability/disk_watch.h"
-#include "server/durability/guarded_files.h"
 #include "server/execution/command_accounting.h"
 #include "server/memory/huge_pages.h"
 #include "server/memory/memory_usage.h"
@@ -77,14 +76,13 @@ Lifecycle::ShutdownOptions ShutdownOptionsOf(uint8_t flags, bool in_cluster) {
 
 }  // namespace
 
-Node::Shell::Shell(config::Options& options, GuardedFiles& files)
+Node::Shell::Shell(config::Options& options, DataFiles& files)
     : Parts(options, files, KeyspaceOptionsOf(options.config())),
-      guarded_files(files),
       monitoring(loop, services),
       frontend(loop, services) {}
 
-Node::Node(config::Options& options)
-    : files_(std::make_unique<GuardedFiles>(options.config())), shell_(std::make_unique<Shell>(options, *files_)) {
+Node::Node(config::Options& options, DataFiles& files)
+    : files_(files), shell_(std::make_unique<Shell>(options, files)) {
   const std::string_view huge_pages[] = {"disable-thp"};
   if (options.Get(huge_pages).at(0).second == "yes") DisableHugePages();
   shell_->keyspace.SeedRandom(RandomSeed());  // hash-seed must not make SPOP and RANDOMKEY repeat themselves
@@ -280,19 +278,18 @@ void Node::Shell::FollowDirectory() {
   replication.deployment().Save();
 }
 
-void Node::Shell::WatchAof() {
-  has_used_aof |= config.appendonly;
-  if (!ready || !has_used_aof || std::exchange(watches_aof, true)) return;
-  const AofClaim::Role role = {.is_replica = replication.is_replica(),
-                               .is_link_up = replication.primary_link_up(),
-                               .is_appending = config.appendonly};
-  disk.Run([&files = guarded_files, role] { files.WatchAof(role); }, [this] { watches_aof = false; });
+void Node::Shell::CountRestarts() {
+  const std::vector<DataRecord::Run>& runs = durability.earlier_runs();
+  for (size_t i = 0; i < runs.size(); ++i) {
+    const int64_t restarted_s = i + 1 < runs.size() ? runs[i + 1].started_s : UnixUs() / 1'000'000;
+    activity.AddRepetition(runs[i].has_stopped ? RepeatedEvent::kRestart : RepeatedEvent::kCrash, {}, restarted_s);
+    if (!runs[i].has_stopped) activity.AddEvent("Restarted after a crash or a kill", restarted_s);
+  }
 }
 
 void Node::Shell::Cron() {
-  WatchAof();
   if (services.options.debug.pause_cron) {  // what was promised is kept all the same: syncs, a shutdown
-    durability.Cron();
+    durability.Cron(replication.primary_link_up());
     return lifecycle.Cron();
   }
   const Now& now = loop.now();
@@ -313,7 +310,7 @@ void Node::Shell::Cron() {
   if (frontend.listeners().awaits_readiness() && ready && stats.proxy_unreachable_shards == 0 &&
       NotReadyReason(services).empty())
     frontend.listeners().OnReady();
-  durability.Cron();
+  durability.Cron(replication.primary_link_up());
   durability.disk_watch().Update(bus != nullptr ? bus->disk_state() : durability.disk_state(), now.mono_ms(),
                                  config.cluster_node_timeout);
   activity_collector.Cron(services, now);
@@ -452,7 +449,7 @@ int Node::Run(const StartHooks& hooks) {
       return 1;
     }
     p.bus->settings().ApplyBeforeLoading();
-  } else if (const Error error = RefuseToLeaveGroup(*files_, p.config)) {
+  } else if (const Error error = RefuseToLeaveGroup(files_, p.config)) {
     log::Warning("{}. Exiting.", error.text());
     return 1;
   }
@@ -476,24 +473,23 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("Fatal error loading the DB: {}. Exiting.", error.text());
     return 1;
   }
-  if (const Error error = p.durability.StartAppendOnly()) {
+  if (const Error error = p.durability.StartWriting()) {
     log::Warning("{}. Exiting.", error.text());
     return 1;
   }
+  if (p.loop.stopped()) return p.lifecycle.exit_code();
   p.replication.deployment().LoadOrCreate();
   p.replication.replicas().LoadReplicasWithoutExpiry();
   if (p.bus != nullptr) p.bus->DatasetLoaded();
   p.services.scripts.functions().CompileAll();  // so that the log of the start names unusable libraries
   if (!p.config.replicaof_host.empty() && p.bus == nullptr)
     p.replication.Follow(p.config.replicaof_host, static_cast<uint16_t>(p.config.replicaof_port));
-  // Before the first write is acknowledged, the next start must know where to find it.
-  files_->WatchAof({.is_replica = p.replication.is_replica(), .is_appending = p.config.appendonly});
   hooks.loaded();
   if (!p.frontend.listeners().awaits_readiness()) p.frontend.listeners().LogReadiness();
   p.ready = true;
   p.activity.Reset();
   p.activity.has_started_empty = p.services.keyspace.size() == 0;
-  p.run_record.Start(*files_, p.config.dbfilename, UnixUs() / 1'000'000, p.activity);
+  p.CountRestarts();
   p.activity_collector.Start(p.services, {UnixUs() / 1000, MonotonicUs()});
   p.InformSystemd();
   TellSystemd(p.config, "READY=1");
@@ -509,8 +505,7 @@ void Node::Exit(int code) {
   SmallFiles& files = shell_->small_files;
   const bool disk_works = !shell_->durability.disk_watch().hangs();
   files.pid.Run([this, code, disk_works](const FileWorker::Progress&) {
-    if (disk_works) files_->LeaveAof();
-    if (disk_works && code == 0) shell_->run_record.MarkStopped();
+    if (disk_works && code == 0) files_.EndRun();
     pid_file::Remove();
     return Error();
   });

@@ -10,12 +10,12 @@ namespace tessera {
 namespace config {
 class Options;
 }
-class GuardedFiles;
+class DataFiles;
 
 class Node {
  public:
-  // `options` holds the configuration as started with; it must outlive the node.
-  explicit Node(config::Options& options);
+  // `options` holds the configuration as started with. Both must outlive the node.
+  Node(config::Options& options, DataFiles& files);
   ~Node();
 
   struct StartHooks {
@@ -35,7 +35,7 @@ class Node {
 
  private:
   struct Shell;  // the parts, with sockets and signals
-  std::unique_ptr<GuardedFiles> files_;
+  DataFiles& files_;
   std::unique_ptr<Shell> shell_;
 };
 

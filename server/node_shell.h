@@ -11,19 +11,16 @@
 #include "server/net/stop_signals.h"
 #include "server/node.h"
 #include "server/parts.h"
-#include "server/process/run_record.h"
 #include "server/process/setup_checks.h"
 #include "server/replication/copy/target_state.h"
 
 namespace tessera {
 
 struct Node::Shell : Parts {
-  Shell(config::Options& options, GuardedFiles& files);
+  Shell(config::Options& options, DataFiles& files);
 
-  GuardedFiles& guarded_files;
   Monitoring monitoring;
   ActivityCollector activity_collector{disk};
-  RunRecord run_record;
   SetupLog setup_log;
   Frontend frontend;
   OomScore oom_score;
@@ -62,7 +59,7 @@ struct Node::Shell : Parts {
   void CheckMemoryLimit();
   void ReadMemoryLimit();
   void FollowDirectory();
-  void WatchAof();
+  void CountRestarts();
   void CheckCertificates();
   void InformCrashReport();
   void InformSystemd();        // of what `systemctl status` shows
@@ -71,8 +68,6 @@ struct Node::Shell : Parts {
   uint64_t dirty_when_tended = 0;
   const copy::TargetState copy_state{keyspace};
   bool follows_directory = false;
-  bool has_used_aof = false;
-  bool watches_aof = false;  // a job for that waits for the disk thread
   bool ready = false;
   std::string systemd_notified;
 };

@@ -16,7 +16,7 @@
 
 namespace tessera {
 
-Parts::Parts(config::Options& options, persistence::FileSystem& files, const store::KeyspaceOptions& keyspace_options)
+Parts::Parts(config::Options& options, DataFiles& files, const store::KeyspaceOptions& keyspace_options)
     : config(options.config()),
       queries(config, memory),
       keyspace(keyspace_options),

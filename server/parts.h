@@ -68,7 +68,7 @@ class FileSystem;
 
 struct Parts : private ServerState {
   // `options` and `files` must outlive the parts.
-  Parts(config::Options& options, persistence::FileSystem& files, const store::KeyspaceOptions& keyspace_options);
+  Parts(config::Options& options, DataFiles& files, const store::KeyspaceOptions& keyspace_options);
   ~Parts() override;
   Parts(const Parts&) = delete;
 

@@ -1,5 +1,6 @@
 #include "persistence/aof/aof_increment.h"
 
+#include <algorithm>
 #include <cassert>
 #include <cerrno>
 #include <charconv>
@@ -8,11 +9,8 @@
 #include "fmt/format.h"
 
 namespace tessera::persistence {
-namespace {
 
-constexpr uint64_t kSumEveryBytes = 4096;
-
-}  // namespace
+std::string AofFollowsLine(uint64_t bytes) { return fmt::format("{}{}\r\n", kAofFollowsMark, bytes); }
 
 std::optional<uint64_t> ParseAofFollowsLine(std::string_view head) {
   if (!head.starts_with(kAofFollowsMark)) return std::nullopt;
@@ -24,8 +22,13 @@ std::optional<uint64_t> ParseAofFollowsLine(std::string_view head) {
   return is_complete ? std::optional(bytes) : std::nullopt;
 }
 
-AofIncrement::AofIncrement(std::unique_ptr<File> file, std::string path, uint64_t bytes)
-    : file_(std::move(file)), path_(std::move(path)), bytes_(bytes), sum_(bytes), sum_begun_(bytes == 0) {}
+AofIncrement::AofIncrement(std::unique_ptr<File> file, std::string path, uint64_t bytes, uint64_t sum_every_bytes)
+    : file_(std::move(file)),
+      path_(std::move(path)),
+      bytes_(bytes),
+      sum_every_bytes_(sum_every_bytes),
+      sum_(bytes),
+      sum_begun_(bytes == 0) {}
 
 Status AofIncrement::Append(std::string_view bytes) {
   if (Status status = RepairTail(); !status.ok()) return status;
@@ -38,20 +41,20 @@ Status AofIncrement::Append(std::string_view bytes) {
   }
   if (Status status = Write(bytes); !status.ok()) return status;
   sum_.Add(bytes);
-  if (sum_.length() >= kSumEveryBytes) Seal();
+  if (sum_.length() >= sum_every_bytes_) Seal();
   return {};
 }
 
 void AofIncrement::Seal() {
   // The next append notices a disk that refuses, and the line is tried again then.
-  if (!tail_broken_ && !is_sealed()) static_cast<void>(WriteSum());
+  if (torn_bytes_ == 0 && !is_sealed()) static_cast<void>(WriteSum());
 }
 
 Status AofIncrement::HandOverTo(AofIncrement& next) {
   assert(next.bytes_ == 0);
   Seal();
   if (Status status = RepairTail(); !status.ok()) return status;
-  next.first_line_ = fmt::format("{}{}\r\n", kAofFollowsMark, bytes_);
+  next.first_line_ = AofFollowsLine(bytes_);
   return {};
 }
 
@@ -67,15 +70,27 @@ Status AofIncrement::CheckExists() {
   return *named ? Status() : Status::FromErrno(ENOENT, "continue writing", path_);
 }
 
+bool AofIncrement::NoticeOtherWriter() {
+  const Result<uint64_t> size = file_->Size();
+  if (!size.ok() || *size <= bytes_ + torn_bytes_) return false;
+  bytes_ = *size - torn_bytes_;
+  sum_ = AofSum(bytes_);
+  sum_begun_ = false;
+  return has_other_writer_ = true;
+}
+
 Status AofIncrement::Write(std::string_view bytes) {
-  Status status = file_->Append(bytes);
-  if (status.ok()) {
-    bytes_ += bytes.size();
-  } else {
-    tail_broken_ = true;
-    static_cast<void>(RepairTail());  // or before the next write
+  for (std::string_view rest = bytes; !rest.empty();) {
+    const Result<size_t> count = file_->Write(rest);
+    if (!count.ok()) {
+      torn_bytes_ = bytes.size() - rest.size();
+      static_cast<void>(RepairTail());  // or before the next write
+      return count.status();
+    }
+    rest.remove_prefix(*count);
   }
-  return status;
+  bytes_ += bytes.size();
+  return {};
 }
 
 Status AofIncrement::WriteSum() {
@@ -86,9 +101,11 @@ Status AofIncrement::WriteSum() {
 }
 
 Status AofIncrement::RepairTail() {
-  if (!tail_broken_) return {};
-  Status status = file_->Truncate(bytes_);
-  tail_broken_ = !status.ok();
+  if (torn_bytes_ == 0) return {};
+  // Another server may have appended, so the size is not known here.
+  const Result<uint64_t> size = file_->Size();
+  Status status = size.ok() ? file_->Truncate(*size - std::min(*size, torn_bytes_)) : size.status();
+  if (status.ok()) torn_bytes_ = 0;
   return status;
 }
 

@@ -19,13 +19,14 @@ namespace tessera::persistence {
 // The first line of an increment that was begun before the previous one was synced. It has that file's size.
 //   "#FOLLOWS:" bytes CRLF
 inline constexpr std::string_view kAofFollowsMark = "#FOLLOWS:";
+std::string AofFollowsLine(uint64_t bytes);
 // `head` is the beginning of an increment.
 std::optional<uint64_t> ParseAofFollowsLine(std::string_view head);
 
 class AofIncrement {
  public:
   // `bytes` is the size of the file.
-  AofIncrement(std::unique_ptr<File> file, std::string path, uint64_t bytes);
+  AofIncrement(std::unique_ptr<File> file, std::string path, uint64_t bytes, uint64_t sum_every_bytes = 4096);
 
   // All or nothing. After a failure, the same bytes may be tried again.
   Status Append(std::string_view bytes);
@@ -38,6 +39,9 @@ class AofIncrement {
   Status Close();
   // Fails if the file was deleted: no start would find what is appended to it.
   Status CheckExists();
+  // Returns whether another process has appended since the last call. bytes() then includes what it has written.
+  bool NoticeOtherWriter();
+  bool has_other_writer() const { return has_other_writer_; }  // ever
 
   const std::shared_ptr<File>& file() const { return file_; }
   uint64_t bytes() const { return bytes_; }
@@ -50,7 +54,9 @@ class AofIncrement {
   std::shared_ptr<File> file_;
   std::string path_;
   uint64_t bytes_;
-  bool tail_broken_ = false;  // bytes of a failed write may follow
+  uint64_t sum_every_bytes_;
+  uint64_t torn_bytes_ = 0;  // of a failed write, at the end of the file
+  bool has_other_writer_ = false;
   AofSum sum_;
   bool sum_begun_;          // otherwise a line must first say that nothing is known of the bytes before it
   std::string first_line_;  // written with the first command, so that an unused file stays empty

@@ -292,6 +292,8 @@ Result<AofLog::Rewrite> AofLog::StartRewrite(Appending appending) {
     if (Status status = MakeDirectory(); !status.ok()) return status;
   }
   if (Status status = FinishActivation(); !status.ok()) return status;
+  // Another server's rewrite must not write to the same file.
+  static_cast<void>(file_system_->Remove(paths_.UnfinishedBase()));
   Result<std::unique_ptr<File>> base = file_system_->Open(paths_.UnfinishedBase(), OpenMode::kCreate);
   if (!base.ok()) return base.status();
   Rewrite rewrite = {.base = std::move(*base)};
@@ -326,6 +328,8 @@ Status AofLog::FinishRewrite(AofBaseFormat format) {
     return status;
   };
   if (Status status = rewrite_file_->Sync(); !status.ok()) return give_up(status);
+  if (const Result<bool> named = rewrite_file_->HasName(); named.ok() && !*named)
+    return give_up(Status::Invalid("another process has removed it", paths_.UnfinishedBase()));
   Result<uint64_t> base_bytes = rewrite_file_->Size();
   if (!base_bytes.ok()) return give_up(base_bytes.status());
   Result<AofPart> base = NewBase(format);

@@ -48,12 +48,9 @@ AofRead AofReader::CheckSum(std::string_view line) {
   SumUpTo(scan_);
   const auto verdict =
       line.ends_with("\r\n") ? sum_.Judge(line.substr(0, line.size() - 2)) : AofSum::Verdict::kMalformed;
-  uint64_t written_for = 0;
-  std::from_chars(line.data() + kAofSumMark.size(), line.data() + line.size(), written_for);
-  if (verdict == AofSum::Verdict::kMalformed && LooksLikeAofSum(line, written_for))
-    return Fail(scan_, fmt::format("the checksum line for byte {} is out of place, as when two servers have written "
-                                   "to the file", written_for));
-  if (verdict == AofSum::Verdict::kMalformed) return Fail(scan_, "a checksum line is damaged");
+  if (verdict == AofSum::Verdict::kMalformed)
+    return Fail(scan_, "a checksum line is damaged, or bytes before it are missing");
+  has_other_writer_ |= verdict == AofSum::Verdict::kDisplaced;
   if (verdict == AofSum::Verdict::kWrong) {
     std::string reason = fmt::format("the checksum of bytes {} to {} does not match: one of them is damaged",
                                      sum_.begin(), base_offset_ + scan_);

@@ -43,7 +43,9 @@ class AofReader {
   uint64_t safe_offset() const { return safe_offset_; }
   // The replication offset at safe_offset(); none before the first offset line.
   std::optional<int64_t> replication_offset() const { return stream_position_.data_offset(); }
-  std::optional<AofHistory> history() const { return stream_position_.history(); }  // at safe_offset()
+  std::optional<AofHistory> history() const {  // at safe_offset()
+    return has_other_writer_ ? std::nullopt : stream_position_.history();
+  }
   bool read_a_command() const { return command_end_ != 0; }
 
   // Everything before this is proven by checksum lines to be as it was written, or was before the first of them.
@@ -91,6 +93,7 @@ class AofReader {
   std::optional<int64_t> command_stream_offset_;
   AofSum sum_;
   bool proven_ = false;
+  bool has_other_writer_ = false;  // or an editor has inserted bytes
   size_t summed_ = 0;  // up to here the buffer is in sum_
   bool failed_ = false;
   bool has_wrong_sum_ = false;

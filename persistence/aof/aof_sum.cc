@@ -1,5 +1,7 @@
 #include "persistence/aof/aof_sum.h"
 
+#include <charconv>
+
 #include "fmt/format.h"
 #include "persistence/crc64.h"
 
@@ -24,7 +26,10 @@ AofSum::Verdict AofSum::Judge(std::string_view line) const {
   const uint64_t here = begin_ + length_;
   if (line == LineOf(here, length_, crc_)) return Verdict::kRight;
   if (line == LineOf(here, 0, 0)) return Verdict::kNothingKnown;
-  return LooksLikeAofSum(std::string(line) + "\r\n", here) ? Verdict::kWrong : Verdict::kMalformed;
+  uint64_t offset = 0;
+  std::from_chars(line.data() + kAofSumMark.size(), line.data() + line.size(), offset);
+  if (offset > here || !LooksLikeAofSum(std::string(line) + "\r\n", offset)) return Verdict::kMalformed;
+  return offset == here ? Verdict::kWrong : Verdict::kDisplaced;
 }
 
 bool LooksLikeAofSum(std::string_view text, uint64_t offset) {

@@ -6,6 +6,7 @@
 //   (another
 //            server wrote it, or a crash came before its line)
 //   crc    = 16 hex digits: CRC-64 as in RDB files over the bytes covered, continued over "offset,length"
+// If two servers append to one file, the other's bytes move a line beyond its offset. Such a line covers nothing.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +29,7 @@ class AofSum {
   // For what was added; with CRLF. Go on with AofSum(offset behind the line).
   std::string Line() const;
 
-  enum class Verdict { kRight, kNothingKnown, kWrong, kMalformed };
+  enum class Verdict { kRight, kNothingKnown, kDisplaced, kWrong, kMalformed };
   // `line` is one found where the bytes added end, without its CRLF.
   Verdict Judge(std::string_view line) const;
 

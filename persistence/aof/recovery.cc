@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <thread>
 #include <utility>
 
 #include "fmt/format.h"
@@ -19,7 +21,7 @@ constexpr std::string_view kUseCheckAof = "redis-check-aof shows the position an
 // The command keeps the file's size, which the manifest may record.
 std::string RemedyForDamage(const std::string& path) {
   return fmt::format(
-      "if two servers wrote the file or it was edited by hand, turn its checksums off with: LC_ALL=C sed -i "
+      "if the file was edited by hand, turn its checksums off with: LC_ALL=C sed -i "
       "'s/^#SUM:/#OFF:/' '{}'; otherwise use a backup or a replica's data, or cut off a malformed end with "
       "redis-check-aof --fix",
       path);
@@ -85,7 +87,6 @@ Result<RecoveryPlan> PlanRecovery(FileSystem& file_system, const RecoveryOptions
   }
   for (size_t i = 0; i + 1 < plan.files.size(); ++i)
     if (plan.files[i].may_be_cut) plan.files[i].bytes_written = BytesThatItFollows(file_system, plan.files[i + 1].path);
-  if (plan.files.empty() && rdb_bytes.ok()) plan.ignored_rdb = rdb_path;
   // Not simply the last one: a crash while a new increment is being put in force may leave it named, and empty.
   for (auto file = plan.files.rbegin(); file != plan.files.rend(); ++file) {
     if (file->bytes == 0) continue;
@@ -161,7 +162,8 @@ Loaded DatasetLoader::OpenFile(SnapshotVisitor* values) {
 
 // The next piece of the file; empty at its end.
 Result<std::string_view> DatasetLoader::ReadMore() {
-  Result<size_t> count = file_->ReadAt(file_offset_, chunk_);
+  const uint64_t left = file().kind == RecoveryFile::Kind::kCrashLog ? file().bytes - file_offset_ : UINT64_MAX;
+  Result<size_t> count = file_->ReadAt(file_offset_, std::span(chunk_).first(std::min<uint64_t>(left, chunk_.size())));
   if (!count.ok()) return count.status();
   file_offset_ += *count;
   return std::string_view(chunk_.data(), *count);
@@ -250,6 +252,8 @@ Loaded DatasetLoader::NextCommand() {
           commands_->Feed(*bytes);
         } else if (commands_->AtBoundary()) {
           return file().bytes < file().bytes_written ? CutTail("missing commands") : EndOfFile();
+        } else if (file().kind == RecoveryFile::Kind::kCrashLog || IsGrowing()) {
+          return EndOfFile();
         } else {
           return CutTail(commands_->in_transaction() ? "an incomplete MULTI/EXEC transaction"
                                                      : "an incomplete command");
@@ -330,6 +334,15 @@ Loaded DatasetLoader::CutTail(std::string_view why) {
                                 path));
   }
   return Cut(why, "aof-load-truncated");
+}
+
+// A write that is still running looks like a torn end, and cutting it would cut the later writes too.
+bool DatasetLoader::IsGrowing() {
+  constexpr std::chrono::milliseconds kWriteTakes(500);
+  if (!options_.may_have_writer) return false;
+  std::this_thread::sleep_for(kWriteTakes);
+  const Result<uint64_t> size = file_->Size();
+  return size.ok() && *size > file_offset_;
 }
 
 bool DatasetLoader::MayCutCorruptTail() const {

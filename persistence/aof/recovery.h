@@ -33,14 +33,15 @@ struct RecoveryOptions {
   bool append_only = false;                // appendonly: load the AOF and not the RDB file
   bool load_truncated = true;              // aof-load-truncated
   uint64_t corrupt_tail_bytes_max = 0;     // aof-load-corrupt-tail-max-size
+  bool may_have_writer = false;            // another server may be appending to the AOF
   RdbReaderOptions rdb;
 };
 
 struct RecoveryFile {
-  enum class Kind { kRdb, kAofBase, kAofIncrement };
+  enum class Kind { kRdb, kAofBase, kAofIncrement, kCrashLog };
   Kind kind = Kind::kRdb;
   std::string path;
-  uint64_t bytes = 0;
+  uint64_t bytes = 0;       // of a crash log, only so many are loaded
   bool may_be_cut = false;  // an incomplete end is what a crash leaves here; elsewhere it is damage
   bool applied = false;     // AofPart::applied
   uint64_t bytes_min = 0;   // AofPart::bytes_min
@@ -50,9 +51,6 @@ struct RecoveryFile {
 struct RecoveryPlan {
   std::vector<RecoveryFile> files;  // in order; empty: nothing to load
   uint64_t bytes = 0;               // of all files
-  // Redis loads nothing when appendonly is on and there is no AOF yet, even if an RDB file is there. Set to that file
-  // then, so that the server can say it, or load it.
-  std::string ignored_rdb;
 };
 
 // Fails when a manifest cannot be read or names a missing file.
@@ -111,6 +109,7 @@ class DatasetLoader {
   Loaded NextOfTransaction();
   Loaded EndOfFile();
   Loaded CutTail(std::string_view why);
+  bool IsGrowing();
   bool MayCutCorruptTail() const;
   // Cuts the file after its last complete command, and empties the later ones. `option` has allowed that.
   Loaded Cut(std::string_view why, std::string_view option);

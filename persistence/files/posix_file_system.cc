@@ -190,7 +190,8 @@ Result<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const std::string& path)
   while (flock(number, LOCK_EX | LOCK_NB) != 0) {
     // Some network file systems have no locks. A server must work there too, without their protection.
     if (errno == ENOLCK || errno == ENOSYS || errno == EOPNOTSUPP || errno == EINVAL) break;
-    if (errno != EINTR) return Status::FromErrno(errno, "lock", path);
+    // SMB reports a taken lock as EACCES.
+    if (errno != EINTR) return Status::FromErrno(errno == EACCES ? EWOULDBLOCK : errno, "lock", path);
   }
   return std::unique_ptr<FileLock>(std::move(lock));
 }

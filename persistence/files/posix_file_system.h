@@ -5,7 +5,7 @@
 
 namespace tessera::persistence {
 
-class PosixFileSystem final : public FileSystem {
+class PosixFileSystem : public FileSystem {
  public:
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode) override;
   Status SyncDirectory(const std::string& directory) override;

@@ -39,6 +39,7 @@ void RdbWriter::Header(const RdbInfo& info) {
   }
   if (!info.replication_id.empty() || info.offset_without_id)
     Aux("repl-offset", fmt::format("{}", info.replication_offset));
+  if (!info.snapshot_id.empty()) Aux(kSnapshotIdAux, info.snapshot_id);
   if (!info.hash_prefixes.empty()) Aux(kHashPrefixesAux, info.hash_prefixes);
   Aux("aof-base", info.aof_base ? "1" : "0");
 }

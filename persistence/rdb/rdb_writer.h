@@ -39,9 +39,11 @@ struct RdbInfo {
   int replication_database = 0;    // repl-stream-db
   bool offset_without_id = false;  // write the offset in any case
   std::string hash_prefixes = {};  // of the cluster
+  std::string snapshot_id = {};    // see rdb_id.h
 };
 
 inline constexpr std::string_view kHashPrefixesAux = "tessera-hash-prefixes";
+inline constexpr std::string_view kSnapshotIdAux = "tessera-snapshot";
 
 class RdbWriter final : public RdbValueWriter {
  public:

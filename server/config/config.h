@@ -254,6 +254,7 @@ struct Config {
 
   // Snapshots
   std::vector<SavePoint> save;
+  bool states_persistence = false;  // save or appendonly was given, even if with its default value
   std::string dbfilename;
   bool rdbcompression;
   bool rdbchecksum;

@@ -278,6 +278,7 @@ class Loader {
       return {};
     }
     if (!good) return reason.empty() ? std::string(kBadDirective) : reason;
+    config_.states_persistence |= option.StatesPersistence();
     if (is_save) {
       save_seen_ = true;
       if (!config_.save.empty()) config_.save.insert(config_.save.begin(), earlier.begin(), earlier.end());

@@ -29,6 +29,8 @@ constexpr std::string_view kKeptDirectives[] = {"include", "rename-command"};
 
 // The lines an option has in a rewritten file.
 std::vector<SpecialKind::Line> OptionLines(const Config& config, const Config& defaults, const Option& option) {
+  // A line would turn the crash log off.
+  if (option.StatesPersistence() && !config.states_persistence) return {};
   if (option.kind == Kind::kSpecial) {
     static const Config built_in;
     std::vector<SpecialKind::Line> lines = option.special->lines(config, option.name);

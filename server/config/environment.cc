@@ -318,11 +318,6 @@ std::string_view Environment::SourceOf(std::string_view option) const {
   return last == applied_.rend() ? std::string_view() : last->source;
 }
 
-bool Environment::Decided(std::string_view option) const {
-  const std::string_view source = SourceOf(option);
-  return !source.empty() && (sources_.contains(source) || std::ranges::count(mounted_files_, source) != 0);
-}
-
 std::vector<std::string> Environment::Notices(const Config& config) const {
   std::vector<std::string> lines;
   for (const std::string& path : mounted_files_) lines.push_back(fmt::format("Read the mounted file {}", path));

@@ -35,8 +35,6 @@ class Environment {
   // For LoadHooks::applied. The functions below rely on it.
   void NoteApplied(std::string_view source, std::string_view directive);
 
-  // Whether the option has its value from a variable, a volume or a mounted file.
-  bool Decided(std::string_view option) const;
   // Log lines: which variable set what.
   std::vector<std::string> Notices(const Config& config) const;
   // Log lines: ignored variables and unused volumes. `open` is whether clients need no password.

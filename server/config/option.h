@@ -113,6 +113,7 @@ struct Option {
     return flagged;
   }
 
+  bool StatesPersistence() const { return name == "save" || name == "appendonly"; }  // see Config::states_persistence
   bool InEffect() const {
     return always_so || read_as_text || special != nullptr || get_number != nullptr || get_text != nullptr;
   }

@@ -465,7 +465,8 @@ constexpr Option kOptions[] = {
 
     Heading("Snapshots", Special("save", "3600 1 300 100 60 10000", kSaveOption, kMultiWord)
                              .Described("Pairs of seconds and changes. A snapshot is saved when both numbers of any "
-                                        "pair are reached. An empty value disables automatic snapshots.")),
+                                        "pair are reached. An empty value disables automatic snapshots. "
+"Stating any value turns the crash log off.")),
     String<&Config::dbfilename>("dbfilename", "dump.rdb", kProtected, {}, RefuseDbFilename)
         .With(kNodeLocal)
         .Described("Name of the RDB file in dir."),
@@ -495,7 +496,7 @@ constexpr Option kOptions[] = {
         "Append-only file",
         Bool<&Config::appendonly>("appendonly", "no", kDenyLoading)
             .Described(
-                "Log every write to the append-only file (AOF), and load the AOF instead of the RDB file at startup.")),
+                "Log every write to the append-only file (AOF). Stating either value turns the crash log off.")),
     String<&Config::appendfilename>("appendfilename", "appendonly.aof", kImmutable, {}, RefuseAppendFilename)
         .Described("Prefix of the AOF's file names."),
     String<&Config::appenddirname>("appenddirname", "appendonlydir", kImmutable, {}, RefuseAppendDirname)

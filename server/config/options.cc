@@ -114,6 +114,7 @@ std::string Options::Set(std::span<const std::string_view> pairs, const Caller& 
       config_ = std::move(before);
       return SetFailed(targets[i].name(), reason);
     }
+    config_.states_persistence |= targets[i].option->StatesPersistence();
   }
   for (const Named& target : targets) {
     if (OptionText(config_, *target.option) != OptionText(before, *target.option))

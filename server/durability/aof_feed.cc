@@ -68,10 +68,11 @@ void AofFeed::FinishFiles() {
   // In the middle of a switch, the files end a little earlier.
   const bool has_rest = switch_ != Switch::kWritingRest;
   const auto status = std::make_shared<persistence::Status>();
-  const auto finish = [status, previous = previous_, increment = increment_,
+  const auto finish = [status, only_alone = writes_only_alone_, previous = previous_, increment = increment_,
                        rest = std::make_shared<std::string>(has_rest ? std::move(buffer_) : std::string()),
                        last_sync = syncing_ ? in_flight_ : nullptr] {
     if (status->ok() && previous != nullptr) *status = previous->Close();
+    if (only_alone && (increment->has_other_writer() || increment->NoticeOtherWriter())) rest->clear();
     if (status->ok() && !rest->empty()) *status = increment->Append(*rest);
     if (status->ok()) *status = increment->Close();
     if (status->ok() && last_sync != nullptr) *status = *last_sync;  // only the first sync reports a failure
@@ -115,7 +116,7 @@ void AofFeed::DropFiles() {
   sync_thread_.Run([files = std::array{std::move(previous_), std::move(increment_), std::move(next_)}] {}, {});
   ++generation_;
   switch_ = Switch::kNone;
-  syncing_ = sync_broken_ = wants_checksum_ = refuses_bytes_ = false;
+  syncing_ = sync_broken_ = wants_checksum_ = refuses_bytes_ = has_other_writer_ = false;
   sync_wait_.Reset();
   Empty(buffer_, 0);
   written_ = fed_;
@@ -124,6 +125,14 @@ void AofFeed::DropFiles() {
 
 persistence::Status AofFeed::CheckFileExists() {
   return increment_ == nullptr || writing_ ? persistence::Status() : increment_->CheckExists();
+}
+
+bool AofFeed::NoticeOtherWriter() {
+  if (increment_ == nullptr || writing_) return false;
+  const bool has_appended = increment_->NoticeOtherWriter();
+  file_bytes_ = increment_->bytes();
+  has_other_writer_ |= increment_->has_other_writer();
+  return has_appended;
 }
 
 // ---- writing ----
@@ -143,6 +152,7 @@ void AofFeed::GrowBuffer(size_t more_bytes) {
 }
 
 void AofFeed::Attempt::Run() {
+  if (only_alone && (increment->has_other_writer() || increment->NoticeOtherWriter())) bytes.clear();
   status = bytes.empty() ? persistence::Status() : increment->Append(bytes);
   if (!status.ok()) return;
   bytes.clear();
@@ -200,6 +210,7 @@ void AofFeed::BeginWrite() {
   ++writes_begun_;
   attempt_.increment = increment_;
   attempt_.generation = generation_;
+  attempt_.only_alone = writes_only_alone_;
   if (switch_ == Switch::kWritingRest) {
     attempt_.next = next_;
     const size_t rest_bytes = std::min<size_t>(switch_at_ - written_, buffer_.size());

@@ -54,6 +54,11 @@ class AofFeed {
   uint64_t file_bytes() const { return file_bytes_; }
   uint64_t closed_bytes() const { return closed_bytes_; }  // of all files that were switched from, ever
   persistence::Status CheckFileExists();
+  // Whether another process has appended to the file since the last call, and whether one ever has.
+  bool NoticeOtherWriter();
+  bool has_other_writer() const { return has_other_writer_; }
+  // While this is set, no bytes are written once another process has appended.
+  void set_writes_only_alone(bool only_alone) { writes_only_alone_ = only_alone; }
 
   // ---- each loop iteration
   void Add(std::string_view bytes) {
@@ -121,7 +126,7 @@ class AofFeed {
     Increment increment;
     Increment next;  // if it is the last write before a switch
     std::string bytes;
-    bool adds_checksum = false;
+    bool adds_checksum = false, only_alone = false;
     StreamPosition position = 0;
     uint64_t generation = 0;
     persistence::Status status;
@@ -178,7 +183,7 @@ class AofFeed {
   uint64_t fed_ = 0, written_ = 0, synced_ = 0;
   StreamPosition written_position_ = 0, synced_position_ = 0;
   std::deque<Checkpoint> checkpoints_;  // not synced yet; only with appendfsync always
-  bool wants_checksum_ = false;
+  bool wants_checksum_ = false, has_other_writer_ = false, writes_only_alone_ = false;
   Attempt attempt_;
   size_t attempt_capacity_ = std::string().capacity();  // of its bytes, which the loop may not always touch
   bool writing_ = false, refuses_bytes_ = false;

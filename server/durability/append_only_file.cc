@@ -13,6 +13,7 @@
 #include "server/base/clock.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
+#include "server/durability/data_files.h"
 #include "server/durability/disk_watch.h"
 #include "server/durability/rdb_options.h"
 #include "server/durability/sync_pace.h"
@@ -36,9 +37,10 @@ constexpr int64_t kAdoptionWaitS = 2;
 
 using RewriteFiles = persistence::Result<persistence::AofLog::Rewrite>;
 
-RewriteFiles StartRewriteOf(std::optional<persistence::AofLog>& log, persistence::FileSystem& files,
+RewriteFiles StartRewriteOf(std::optional<persistence::AofLog>& log, DataFiles& files,
                             const persistence::AofPaths& paths, persistence::AofLog::Appending appending) {
   if (!log) {
+    files.KeepUnreadAof();
     auto opened = persistence::AofLog::Open(files, paths);
     if (!opened.ok()) return opened.status();
     log.emplace(std::move(*opened));
@@ -59,7 +61,7 @@ persistence::Result<uint64_t> FinishRewriteOf(persistence::AofLog& log, const pe
 
 }  // namespace
 
-AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& standby, persistence::FileSystem& files,
+AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& standby, DataFiles& files,
                                config::Options& options, store::Keyspace& keyspace, const ServerState& server_state,
                                LatencyMonitor& latency, Stats& stats, ReplicationStream& stream, ReplyBarrier& barrier)
     : loop_(loop),
@@ -88,6 +90,8 @@ int64_t AppendOnlyFile::now_s() const { return loop_.now().unix_s(); }
 // ---- start
 
 persistence::Status AppendOnlyFile::Open() {
+  sharing_.OnLock(files_.ChangeAofLock(DataFiles::AofLock::kTake));
+  if (YieldIfNotAlone()) return {};
   auto log = persistence::AofLog::Open(files_, PathsOf(config_));
   if (!log.ok()) return log.status();
   outdated_ = log_->emplace(std::move(*log)).died_detached();
@@ -95,10 +99,7 @@ persistence::Status AppendOnlyFile::Open() {
 }
 
 Error AppendOnlyFile::Start() {
-  if (!*log_) return RewriteNow();  // after LeaveOldLog
   persistence::AofLog& log = **log_;
-  if (log.empty() && keyspace_.size() != 0)  // the process before did not finish its first base
-    return StartRewrite() ? Error() : "Cannot create the append-only file";
   const auto format = BaseFormat();
   std::string base;
   if (log.empty()) {
@@ -113,7 +114,73 @@ Error AppendOnlyFile::Start() {
   loaded_increment_bytes_ = log.increment_bytes() - increment->bytes();
   has_base_ = true;
   Attach(std::move(*increment));
+  if (has_lock()) return {};
+  log::Warning("Another server may be using {}. Both append to it. Give each server its own dir",
+               config_.appenddirname);
+  feed_.Add(fmt::format("#TS:{}\r\n", now_s()));  // so that the other server notices this one before its first write
   return {};
+}
+
+// ---- another server in the same directory
+
+bool AppendOnlyFile::YieldIfNotAlone() {
+  if (is_wanted() && is_standalone_replica() && (!has_lock() || feed_.has_other_writer())) Yield();
+  return has_yielded();
+}
+
+void AppendOnlyFile::Yield() {
+  log::Warning("Another server is using {}, so this one writes no AOF for now. Give each server its own dir",
+               config_.appenddirname);
+  sharing_.Yield(is_standalone_replica(), changes_at_look_);
+  Close();
+  const auto lock = is_standalone_replica() ? DataFiles::AofLock::kRelease : DataFiles::AofLock::kKeep;
+  if (is_standalone_replica()) sharing_.OnLock(false);
+  const auto leave = [&files = files_, lock] {
+    files.ForgetAof();
+    files.ChangeAofLock(lock);
+  };
+  disk_.Run(leave, {});
+}
+
+// Whether a complete AOF has taken the place of the files that were deleted.
+bool AppendOnlyFile::WasReplaced() const {
+  if (config_.has_bus()) return false;
+  const auto plan = persistence::PlanRecovery(files_, {.aof = PathsOf(config_), .append_only = true});
+  return plan.ok() && !plan->files.empty();
+}
+
+void AppendOnlyFile::WatchOtherServers(bool is_link_up) {
+  if (!config_.appendonly || config_.has_bus()) return;
+  YieldIfNotAlone();
+  if (is_testing_lock_ || (has_lock() && !has_yielded())) return;
+  is_testing_lock_ = true;
+  // A replica that held the lock meanwhile would keep it from its restarted primary.
+  const auto change = is_standalone_replica() ? DataFiles::AofLock::kTest : DataFiles::AofLock::kTake;
+  const auto is_free = std::make_shared<bool>(false);
+  const auto decide = [this, is_free, is_link_up, change] {
+    is_testing_lock_ = false;
+    if (change == DataFiles::AofLock::kTake) sharing_.OnLock(*is_free);
+    const AofSharing::Look look = {.is_lock_free = *is_free,
+                                   .is_replica = is_standalone_replica(),
+                                   .is_link_up = is_link_up,
+                                   .changes = stats_.dirty};
+    if (!has_yielded() || !sharing_.MayResume(look)) return;
+    log::Notice("This server writes {} again, beginning with a new base", config_.appenddirname);
+    sharing_.Resume();
+    if (look.is_replica) TakeLock();
+  };
+  disk_.Run([is_free, &files = files_, change] { *is_free = files.ChangeAofLock(change); }, decide);
+}
+
+void AppendOnlyFile::TakeLock() {
+  if (config_.has_bus()) return;  // a node has had it since its start
+  sharing_.OnLock(true);
+  const auto is_free = std::make_shared<bool>(false);
+  disk_.Run([is_free, &files = files_] { *is_free = files.ChangeAofLock(DataFiles::AofLock::kTake); },
+            [this, is_free] {
+              sharing_.OnLock(*is_free);
+              YieldIfNotAlone();
+            });
 }
 
 // ---- the turn
@@ -154,7 +221,10 @@ bool AppendOnlyFile::Write(bool saving, AofFeed::Caller caller) {
   LatencyMonitor* latency = latency_.on() ? &latency_ : nullptr;
   const int64_t start_us = latency != nullptr && feed_.buffered() != 0 ? MonotonicUs() : 0;
   if (attached_ && positions_.TakeChecksumRequest()) feed_.WantChecksum();
+  feed_.set_writes_only_alone(is_standalone_replica());
   const bool written = feed_.Write(caller);
+  // The other server's commands may select another database.
+  if (attached_ && (feed_.has_other_writer() || !has_lock()) && !stream_.following()) stream_.set_selected_db(-1);
   if (start_us != 0) {
     // As a whole, and by what else kept the disk busy.
     const int64_t duration_us = MonotonicUs() - start_us;
@@ -178,6 +248,7 @@ void AppendOnlyFile::WatchAndSync(bool saving) {
   feed_.Cron();
   feed_.pace().OnTraffic(stats_.keyspace_hits + stats_.keyspace_misses, stats_.dirty);
   Watch(loop_.now().mono_ms());
+  changes_at_look_ = stats_.dirty;
   // Messages alone can push the offset of the last logged command out of the primary's backlog.
   if (attached_ && feed_.last_write_ok()) positions_.CatchUp(config_.repl_backlog_size / 4);
   feed_.SyncIfDue(saving || rewrite_ != nullptr);
@@ -195,13 +266,14 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
   if (now_ms - looked_ms_ >= kLookMs) {
     looked_ms_ = now_ms;
     feed_.WantChecksum();
-    if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
-      log::Warning(
-          "{}: it was deleted while the server was running. Writes are refused until a new append-only file is "
-          "complete.",
-          status.text());
-      return Abandon(status);
-    }
+  }
+  if (feed_.NoticeOtherWriter()) other_wrote_ms_ = now_ms;
+  if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
+    if (WasReplaced()) return Yield();
+    log::Warning(
+        "{}: it was deleted while the server was running. Writes are refused until a new append-only file is complete.",
+        status.text());
+    return Abandon(status);
   }
   if (feed_.sync_broken() && (!rewriting() || is_starting_rewrite())) return Abandon(feed_.failure());
   const bool hangs = feed_.blocked_ms() >= kHungWriteMs;
@@ -233,7 +305,12 @@ uint64_t AppendOnlyFile::total_bytes() const {
 }
 
 void AppendOnlyFile::RewriteIfDue() {
-  if (rewriting() || !config_.appendonly) return;
+  constexpr int64_t kOtherServerActiveMs = 60'000;
+  if (rewriting() || !is_wanted()) return;
+  // Both servers see the same size, and their rewrites would undo each other.
+  if (attached_ && !has_lock() && other_wrote_ms_ != 0 &&
+      loop_.now().mono_ms() - other_wrote_ms_ < kOtherServerActiveMs)
+    return;
   const bool needed = base_missing() || feed_.sync_broken();
   const bool due = !needed && config_.auto_aof_rewrite_percentage > 0 &&
                    total_bytes() > static_cast<uint64_t>(config_.auto_aof_rewrite_min_size) &&
@@ -297,6 +374,10 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
 
 bool AppendOnlyFile::StartRewrite() {
   assert(!rewriting());
+  if (has_yielded()) {
+    log::Warning("Cannot start rewriting the append-only file: another server is using it");
+    return false;
+  }
   rewrite_started_s_ = loop_.now().mono_ms() / 1000;
   if (attached_ && feed_.sync_broken()) Abandon(feed_.failure());
   if (attached_ && !feed_.last_write_ok()) {
@@ -349,6 +430,7 @@ void AppendOnlyFile::BeginRewrite(std::optional<persistence::AofIncrement> incre
   rewritten_up_to_ = feed_.fed();
   rewritten_stream_offset_ = stream_.offset();
   rewrite_format_ = BaseFormat();
+  sharing_.OnOwnBase(stats_.dirty);
 }
 
 // Without an increment, the present one is empty and goes on.
@@ -561,7 +643,19 @@ void AppendOnlyFile::LeftWithoutBase(const persistence::Status& why) {
 void AppendOnlyFile::TurnOff() {
   const bool was_on = attached_;
   Close();
+  sharing_.Resume();
+  const auto leave = [&files = files_, is_standalone = !config_.has_bus()] {
+    files.SetAppendOnly(false);
+    if (is_standalone) files.ChangeAofLock(DataFiles::AofLock::kRelease);
+  };
+  disk_.Run(leave, {});
   if (was_on) log::Notice("The append-only file is off; its files stay in {}", config_.appenddirname);
+}
+
+void AppendOnlyFile::TurnOn() {
+  Close();
+  TakeLock();
+  disk_.Run([&files = files_] { files.SetAppendOnly(true); }, {});
 }
 
 void AppendOnlyFile::LeaveOldLog() { Close(); }
@@ -570,9 +664,16 @@ void AppendOnlyFile::DirectoryReplaced() {
   attached_ ? Abandon(persistence::Status::Invalid("its directory was replaced", config_.appenddirname)) : Detach();
 }
 
-void AppendOnlyFile::DatasetDiscarded() { attached_ ? Close() : Detach(); }
+void AppendOnlyFile::DatasetDiscarded() {
+  feed_.NoticeOtherWriter();
+  YieldIfNotAlone();
+  attached_ ? Close() : Detach();
+}
 
 Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
+  if (has_yielded() && !is_standalone_replica() &&
+      sharing_.MayResume({.is_lock_free = files_.ChangeAofLock(DataFiles::AofLock::kTake), .changes = stats_.dirty}))
+    sharing_.Resume();
   if (loadable() && !feed_.sync_broken()) {
     if (Error error = feed_.WriteAndSync()) return error;
     // No data depends on this, so a failure does not stop the shutdown.
@@ -581,11 +682,11 @@ Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
     return {};
   }
   if (attached_ && !has_base_) LeftWithoutBase(persistence::Status::Invalid("its base was abandoned for the shutdown"));
-  if (config_.appendonly && !write_missing_base) {
+  if (is_wanted() && !write_missing_base) {
     log::Notice(
         "The append-only file has no complete base, and none is written before the exit: the files hold an earlier "
         "dataset");
-  } else if (config_.appendonly) {
+  } else if (is_wanted()) {
     log::Notice("The append-only file has no complete base yet: writing it before the exit");
     if (Error error = RewriteNow()) return error;
     if (Error error = feed_.WriteAndSync()) return error;

@@ -18,6 +18,7 @@
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/durability/aof_feed.h"
+#include "server/durability/aof_sharing.h"
 #include "server/durability/background_save.h"
 #include "server/durability/position_recorder.h"
 #include "server/execution/stream.h"
@@ -34,14 +35,15 @@ class LatencyMonitor;
 class ServerState;
 struct Stats;
 
+class DataFiles;
 class DiskThread;
 class EventLoop;
 
 class AppendOnlyFile final : private StreamSink {
  public:
-  AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& standby, persistence::FileSystem& files,
-                 config::Options& options, store::Keyspace& keyspace, const ServerState& server_state,
-                 LatencyMonitor& latency, Stats& stats, ReplicationStream& stream, ReplyBarrier& barrier);
+  AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& standby, DataFiles& files, config::Options& options,
+                 store::Keyspace& keyspace, const ServerState& server_state, LatencyMonitor& latency, Stats& stats,
+                 ReplicationStream& stream, ReplyBarrier& barrier);
 
   static persistence::AofPaths PathsOf(const config::Config& config);
 
@@ -51,6 +53,11 @@ class AppendOnlyFile final : private StreamSink {
   bool outdated() const { return outdated_; }
   // From here on the stream is logged; a log without any part gets its base first. Empty = done.
   Error Start();
+
+  // ---- another server in the same directory (aof_sharing.h)
+  bool has_lock() const { return sharing_.has_lock(); }
+  bool has_yielded() const { return sharing_.has_yielded(); }
+  void WatchOtherServers(bool is_link_up);  // every 100 ms
 
   // ---- the turn
   // `saving`: an RDB file is being written as well.
@@ -91,13 +98,15 @@ class AppendOnlyFile final : private StreamSink {
   bool rewriting() const { return step_ != RewriteStep::kNone; }
   const BackgroundSave* rewrite() const { return rewrite_.get(); }  // under way, or null
   // On by configuration, but no log continues a complete base, nor is one being written.
-  bool base_missing() const { return config_.appendonly && !attached_ && !rewriting(); }
+  bool base_missing() const { return is_wanted() && !attached_ && !rewriting(); }
+  bool loadable() const { return attached_ && has_base_; }
 
   // ---- off and on
   // CONFIG SET appendonly no.
   void TurnOff();
-  // CONFIG SET appendonly yes. The old files, if any, do not continue into what happens now: a rewrite makes a new base
-  // first.
+  // CONFIG SET appendonly yes. It includes LeaveOldLog.
+  void TurnOn();
+  // The old files, if any, do not continue into what happens now: a rewrite makes a new base first.
   void LeaveOldLog();
   // A new base is made where the next start will look.
   void DirectoryReplaced();
@@ -146,7 +155,12 @@ class AppendOnlyFile final : private StreamSink {
   void Close();
   void LeftWithoutBase(const persistence::Status& why);
   void Abandon(const persistence::Status& why);
-  bool loadable() const { return attached_ && has_base_; }
+  bool is_wanted() const { return config_.appendonly && !has_yielded(); }
+  bool is_standalone_replica() const { return !config_.has_bus() && !config_.replicaof_host.empty(); }
+  bool YieldIfNotAlone();
+  void Yield();
+  void TakeLock();
+  bool WasReplaced() const;
   uint64_t total_bytes() const;
   void Watch(int64_t now_ms);
   void MarkStreamOffset(int64_t now_ms);
@@ -167,7 +181,7 @@ class AppendOnlyFile final : private StreamSink {
 
   EventLoop& loop_;
   DiskThread& disk_;
-  persistence::FileSystem& files_;
+  DataFiles& files_;
   config::Options& options_;
   store::Keyspace& keyspace_;
   const ServerState& server_state_;
@@ -177,7 +191,13 @@ class AppendOnlyFile final : private StreamSink {
   ReplicationStream& stream_;
 
   AofFeed feed_;
-  PositionRecorder positions_{feed_, stream_, server_state_, config_};
+  // A standalone server writes the same bytes as Redis.
+  PositionRecorder positions_{[this](std::string_view line) { feed_.Add(line); }, stream_, server_state_,
+                              [this] { return config_.has_bus(); }};
+  AofSharing sharing_;
+  bool is_testing_lock_ = false;
+  int64_t other_wrote_ms_ = 0;                          // when another server's bytes were last noticed
+  uint64_t changes_at_look_ = 0;                        // at the last WatchAndSync
   std::shared_ptr<Log> log_ = std::make_shared<Log>();  // replaced when the log is closed or abandoned
   bool outdated_ = false;
   bool attached_ = false;  // the stream is logged

@@ -1,12 +1,9 @@
 #include "server/durability/aside_files.h"
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <chrono>
-#include <ctime>
 #include <filesystem>
 #include <thread>
 #include <vector>
@@ -77,20 +74,12 @@ bool IsFileOfAof(std::string_view name, const std::string& aof) {
 
 }  // namespace
 
-std::string NewAsideDirectory(int64_t port) {
-  const std::string first = fmt::format("aside-{:%Y%m%dT%H%M%SZ}-{}", fmt::gmtime(std::time(nullptr)), port);
-  std::string name = first;
+std::string NameForUnloaded(const std::string& name) {
+  const std::string first = name + ".not-loaded";
+  std::string free = first;
   std::error_code error;
-  for (int number = 2; std::filesystem::exists(name, error); ++number) name = fmt::format("{}.{}", first, number);
-  return name;
-}
-
-std::vector<std::string> AsideDirectories() {
-  auto names = persistence::PosixFileSystem().List(".");
-  if (!names.ok()) return {};
-  std::erase_if(*names, [](const std::string& name) { return !name.starts_with("aside-2"); });
-  std::ranges::sort(*names);
-  return std::move(*names);
+  for (int number = 2; std::filesystem::exists(free, error); ++number) free = fmt::format("{}.{}", first, number);
+  return free;
 }
 
 persistence::Status CopyRdb(const std::string& from, const std::string& to) {

@@ -1,20 +1,15 @@
-// Copies of data files. Files that would otherwise be lost are kept in a directory "aside-TIME-PORT" inside dir. It has
-// the layout of a data directory, so a server can be started in it. Paths are relative to dir, and all calls block.
+// Copies of data files. Paths are relative to dir, and all calls block.
 #pragma once
 
-#include <cstdint>
 #include <string>
-#include <vector>
 
 #include "persistence/aof/aof_log.h"
 #include "persistence/result.h"
 
 namespace tessera {
 
-// Returns a name that is not in use. `port` is that of the server whose files it will hold.
-std::string NewAsideDirectory(int64_t port);
-// The names of those that exist, oldest first.
-std::vector<std::string> AsideDirectories();
+// Returns a name that is not in use, for keeping a file or a directory that the server has not loaded.
+std::string NameForUnloaded(const std::string& name);
 
 // Creates the directory of `to`, and replaces `to`. It makes a hard link if possible, because no server changes an RDB
 // file in place. Does nothing if `from` is missing.

@@ -9,7 +9,9 @@
 #include <utility>
 
 #include "persistence/files/atomic_file.h"
+#include "persistence/rdb/rdb_id.h"
 #include "server/base/one_line.h"
+#include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/config/options.h"
@@ -17,7 +19,6 @@
 #include "server/durability/file_check.h"
 #include "server/durability/left_files.h"
 #include "server/durability/loader.h"
-#include "server/durability/preload.h"
 #include "server/durability/rdb_options.h"
 #include "server/durability/snapshot_job.h"
 #include "server/execution/context.h"
@@ -43,9 +44,12 @@ constexpr std::string_view kSaveInProgress = "ERR Background save already in pro
 constexpr std::string_view kSaveHangs = "ERR Cannot save: the disk does not respond";
 constexpr std::string_view kIncomplete = "ERR The dataset is not complete yet";
 
+// The first digit keeps an RDB writer from storing it as a number.
+std::string NewSnapshotId() { return fmt::format("a{:016x}", RandomSeed()); }
+
 }  // namespace
 
-Durability::Durability(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, Services& services,
+Durability::Durability(EventLoop& loop, DiskThread& disk, DataFiles& files, Services& services,
                        ReplicationStream& stream)
     : loop_(loop),
       disk_(disk),
@@ -55,7 +59,8 @@ Durability::Durability(EventLoop& loop, DiskThread& disk, persistence::FileSyste
       stream_(stream),
       standby_(loop, [&services] { services.memory.FollowThread(); }),
       aof_(loop, disk, standby_, files, services.options, services.keyspace, services.server_state, services.latency,
-           services.stats, stream, services.barrier) {
+           services.stats, stream, services.barrier),
+      crash_log_(loop, disk, standby_, files, services, stream) {
   loop.AddBackgroundWork([this] { return Work(); });
 }
 
@@ -86,125 +91,6 @@ bool Durability::dataset_incomplete() const {
   return services_.server_state.is_loading() || (discarded_ && services_.server_state.is_replica());
 }
 
-// ---- start
-
-persistence::RecoveryOptions Durability::RecoveryOptionsNow() const {
-  return {.aof = AppendOnlyFile::PathsOf(config_),
-          .rdb_file_name = config_.dbfilename,
-          .append_only = config_.appendonly,
-          .load_truncated = config_.aof_load_truncated,
-          .corrupt_tail_bytes_max = config_.aof_load_corrupt_tail_max_size,
-          .rdb = {.verify_checksum = config_.rdbchecksum && !services_.options.debug.skip_checksums}};
-}
-
-Error Durability::LoadAtStart() {
-  figures_.last_save_s = now_s();
-  last_save_try_s_ = loop_.now().mono_ms() / 1000;
-  persistence::RecoveryOptions options = RecoveryOptionsNow();
-  if (config_.appendonly)
-    if (auto status = aof_.Open(); !status.ok())
-      return fmt::format("Cannot open the append-only files: {}", status.text());
-  const bool preloads = !config_.preload_file.empty();
-  auto plan = preloads ? PlanPreload(files_, config_.preload_file) : persistence::PlanRecovery(files_, options);
-  if (!plan.ok()) return fmt::format("Cannot determine which files to load: {}", plan.status().text());
-  if (preloads) {
-    log::Warning(
-        "Loading {} instead of this server's own files. Remove preload-file before the next start, or the changes from "
-        "now on are lost.",
-        config_.preload_file);
-    options.append_only = config_.preload_file.starts_with("aof:");
-  } else if (!plan->ignored_rdb.empty() && aof_.outdated()) {
-    log::Warning(
-        "The previous process stopped before its first append-only file was complete: {} is loaded instead, without "
-        "the later changes.",
-        plan->ignored_rdb);
-    options.append_only = false;
-    plan = persistence::PlanRecovery(files_, options);
-    if (!plan.ok()) return fmt::format("Cannot determine which files to load: {}", plan.status().text());
-  } else if (!plan->ignored_rdb.empty()) {
-    log::Warning(
-        "appendonly is on and there is no append-only file: {} is not loaded. To turn the AOF on without losing it, "
-        "start without appendonly and use CONFIG SET appendonly yes.",
-        plan->ignored_rdb);
-    unread_rdb_ = true;
-  } else if (aof_.outdated()) {
-    log::Warning(
-        "The previous process stopped before its new append-only file was complete: the old one is loaded, without the "
-        "later changes. {} may be newer: to load that, start without appendonly.",
-        config_.dbfilename);
-    unread_rdb_ = true;
-  }
-  if (plan->files.empty()) return {};
-  // Who goes on as a primary tells its replicas what has expired meanwhile; a replica waits for its primary's word.
-  const bool as_replica = services_.server_state.starts_as_replica();
-  loader_ = std::make_unique<DatasetApplier>(files_, std::move(*plan), options, services_, PresentKeys::kRefuse,
-                                             as_replica ? ExpiredKeys::kKeep : ExpiredKeys::kDrop);
-  loader_->GuardMemory(services_);
-  const int64_t started_us = MonotonicUs();
-  figures_.loading_start_s = started_us / 1'000'000;
-  load_busy_ = true;
-  loop_.RunUntil([this] { return !load_busy_; });
-  if (std::exchange(load_busy_, false)) return {};  // stopped; the dataset stays marked as incomplete
-  const std::string error = loader_->error();
-  figures_.last_load_keys_loaded = loader_->rdb().keys_loaded;
-  figures_.last_load_keys_expired = loader_->rdb().keys_expired;
-  // An outdated AOF may be from before a full synchronisation, and so from another history.
-  loaded_offset_ = options.append_only && aof_.outdated() ? 0 : loader_->replication_offset();
-  // After evictions the data is in no replication history, so no partial resynchronisation may follow.
-  const uint64_t evicted = loader_->evicted_keys();
-  // The id in an AOF's base is that of its beginning, not of its end.
-  if (evicted == 0 && !loader_->rdb().replication_id.empty() && !config_.appendonly && !options.append_only) {
-    past_ = {.replication_id = loader_->rdb().replication_id,
-             .offset = loaded_offset_.value_or(0),
-             .database = loader_->rdb().stream_database,
-             // A primary may have handed over during the load.
-             .as_replica = as_replica || (services_.server_state.starts_as_replica() && loader_->rdb().dropped.empty()),
-             .dropped = loader_->rdb().dropped};
-  } else if (const auto history = loader_->history();
-             evicted == 0 && history && config_.has_bus() && !aof_.outdated()) {
-    past_ = {.replication_id = history->id,
-             .offset = history->offset,
-             .database = loader_->last_database(),
-             .as_replica = services_.server_state.starts_as_replica(),  // the role may change during the load
-             .bytes_after_last_change = history->offset - loaded_offset_.value_or(0),
-             .recent = loader_->TakeRecentCommands()};
-  } else if (config_.has_bus()) {
-    past_ = {.offset = loaded_offset_.value_or(0)};
-  }
-  loader_.reset();
-  files_end_.reset();
-  if (!error.empty()) return error;
-  if (!preloads) services_.stats.dirty = evicted;
-  if (evicted != 0) {
-    log::Warning("{} keys were evicted during the load", evicted);
-    // A later start with more memory would apply the new commands to the evicted keys.
-    if (config_.appendonly) aof_.LeaveOldLog();
-  }
-  log::Notice("DB loaded from {}: {:.3f} seconds, {} keys", options.append_only ? "append only file" : "disk",
-              static_cast<double>(MonotonicUs() - started_us) / 1e6, services_.keyspace.size());
-  return {};
-}
-
-std::optional<FilesEnd> Durability::ReadFilesEnd(std::optional<int64_t> from) const {
-  // An operator wants the data of preload-file, whatever the replicas have.
-  if (loader_ == nullptr || !config_.preload_file.empty() || aof_.outdated()) return std::nullopt;
-  return tessera::ReadFilesEnd(files_, loader_->plan(), from);
-}
-
-std::optional<int64_t> Durability::FindFilesEnd() {
-  files_end_ = ReadFilesEnd(std::nullopt);
-  return files_end_ ? std::optional(files_end_->offset) : std::nullopt;
-}
-
-void Durability::SpareUnreadRdb() {
-  if (!std::exchange(unread_rdb_, false)) return;
-  const auto rename = [&files = files_, name = config_.dbfilename] {
-    const std::string kept = name + ".not-loaded";
-    if (files.Rename(name, kept).ok()) log::Warning("{} was not loaded at the start and is now kept as {}", name, kept);
-  };
-  disk_.Run(rename, {});
-}
-
 Error Durability::Reload(Source source, Room room) {
   if (source == Source::kAof && standby_.serving()) return "a write to the append-only file has not returned";
   if (disk_hangs()) return std::string(DiskState::kHangs);
@@ -222,11 +108,12 @@ Error Durability::Reload(Source source, Room room) {
       return check.error;
   }
   store::Keyspace& keyspace = services_.keyspace;
+  crash_log_.Pause("the dataset was loaded again");
   if (room == Room::kFlush) keyspace.FlushAll();
   keyspace.ClearSections();
   const auto mode = keyspace.SetExpiryMode(store::ExpiryMode::kIgnore);
   DatasetApplier applier(files_, std::move(*plan), options, services_,
-                         room == Room::kFlush ? PresentKeys::kRefuse : PresentKeys::kReplace, ExpiredKeys::kKeep);
+                         room == Room::kFlush ? PresentKeys::kRefuse : PresentKeys::kReplace, /*expired_at_ms=*/0);
   while (applier.Step(loop_.now().unix_ms))
     std::this_thread::sleep_for(std::chrono::microseconds(applier.resting_us()));
   keyspace.SetExpiryMode(mode);
@@ -234,18 +121,21 @@ Error Durability::Reload(Source source, Room room) {
   return applier.error();
 }
 
-Error Durability::StartAppendOnly() {
-  if (!config_.appendonly) return {};
-  if (!config_.preload_file.empty()) aof_.LeaveOldLog();  // it holds another dataset
-  return aof_.Start();
-}
-
 // ---- the turn
 
-void Durability::WriteLog() { aof_.EndOfTurn(save_ != nullptr, AofFeed::Caller::kCommand); }
+void Durability::WriteLog() {
+  aof_.EndOfTurn(save_ != nullptr, AofFeed::Caller::kCommand);
+  if (!files_left_) crash_log_.Write(AofFeed::Caller::kCommand);
+}
+
+void Durability::WriteLogEarly() {
+  aof_.Write(save_ != nullptr, AofFeed::Caller::kEndOfIteration);
+  crash_log_.Write(AofFeed::Caller::kEndOfIteration);
+}
 
 void Durability::EndOfTurn() {
   aof_.EndOfTurn(save_ != nullptr, AofFeed::Caller::kEndOfIteration);
+  crash_log_.Write(AofFeed::Caller::kEndOfIteration);
   if (std::exchange(delayed_writes_, delays_writes()) && !delays_writes()) [[unlikely]]
     services_.clients.held().Release({Obstacle::Reason::kDisk});
   if (std::exchange(save_scheduled_, false)) StartBackgroundSave();
@@ -267,14 +157,25 @@ bool Durability::disk_thread_hangs() const {
          disk_.RunningJob() == disk_job_;
 }
 
-void Durability::Cron() {
+void Durability::Cron(bool is_link_up) {
   WatchDiskThread();
   aof_.WatchAndSync(save_ != nullptr);
   delayed_writes_ |= delays_writes();  // the sync may end before this iteration does
   if (!services_.server_state.is_replica()) discarded_ = false;
+  if (start_ != nullptr) return;
+  aof_.WatchOtherServers(is_link_up);
+  FollowConfiguration();
   if (dataset_incomplete() || services_.options.debug.pause_cron) return;
   SaveIfDue();
+  if (save_ == nullptr && received_rdbs_ == 0 && !services_.keyspace.hidden_slots().any() &&
+      crash_log_.WantsSnapshot() && !services_.server_state.is_shutting_down() &&
+      !services_.server_state.is_memory_in_danger())
+    BeginSave(SaveReason::kCrashLog);
   aof_.RewriteIfDue();
+}
+
+void Durability::FollowConfiguration() {
+  if (start_ == nullptr) crash_log_.Cron(/*awaits_aof=*/config_.appendonly && !aof_.loadable());
 }
 
 DiskState Durability::disk_state() const {
@@ -301,7 +202,7 @@ std::string Durability::WriteRefusal() const {
 // ---- RDB
 
 void Durability::SaveIfDue() {
-  if (save_ != nullptr) return;
+  if (save_ != nullptr && save_reason_ != SaveReason::kCrashLog) return;
   const uint64_t changes = services_.stats.dirty - dirty_at_last_save_;
   const bool retry_now = loop_.now().mono_ms() / 1000 - last_save_try_s_ > kRetryAfterFailedSaveS;
   for (const config::SavePoint& point : config_.save) {
@@ -324,26 +225,47 @@ Error Durability::Save() {
   if (save_ != nullptr && save_reason_ == SaveReason::kBackground) return std::string(kSaveInProgress);
   if (dataset_incomplete()) return std::string(kIncomplete);
   if (disk_hangs()) return std::string(kSaveHangs);
+  SaveNow(SaveReason::kCommand);
+  return last_save_error_;
+}
+
+SnapshotOptions Durability::PrepareSave(SaveReason reason) {
   save_.reset();
-  SpareUnreadRdb();
+  save_reason_ = reason;
+  dirty_at_save_start_ = services_.stats.dirty;
+  if (reason != SaveReason::kCrashLog) ++saves_started_;
+  disk_.Run([&files = files_, replaces_aof = !aof_.loadable()] { files.BeginSnapshot(replaces_aof); }, {});
+  SnapshotOptions options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
+  // The earlier changes of a transaction reach the stream only after this. A replay may repeat them after FLUSHALL.
+  const bool fits_stream = !options.slot_filter && (!services_.unit.nested() || reason == SaveReason::kFlush);
+  saved_id_ = fits_stream && !config_.states_persistence ? NewSnapshotId() : std::string();
+  options.info.snapshot_id = saved_id_;
+  if (!saved_id_.empty()) crash_log_.BeginSave(saved_id_);
+  return options;
+}
+
+void Durability::PrepareSend(SnapshotOptions& options) {
+  const bool is_whole = options.functions && !options.slot_filter && !services_.keyspace.hidden_slots().any();
+  if (!is_whole || (config_.save.empty() && !config_.appendonly)) return;
+  options.info.snapshot_id = NewSnapshotId();
+  if (!services_.unit.nested()) crash_log_.BeginSend(options.info.snapshot_id);
+  disk_.Run([&files = files_, id = options.info.snapshot_id] { files.NoteSentSnapshot(id); }, {});
+}
+
+void Durability::SaveNow(SaveReason reason) {
+  const SnapshotOptions options = PrepareSave(reason);
   disk_.Drain();  // what was given up, or received before, must not come into force after this save
   const std::string temporary = TemporaryRdbName();
   auto file = persistence::AtomicFile::Create(files_, config_.dbfilename, temporary);
   persistence::Status status = file.ok() ? persistence::Status() : file.status();
   if (status.ok()) {
-    const SnapshotOptions options =
-        OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
     const persistence::Status made = SnapshotJob::RunToEnd(services_.keyspace, options, [&](std::string_view chunk) {
       if (status.ok()) status = file->Append(chunk);
     });
     if (status.ok()) status = made;
     if (status.ok()) status = file->Commit();
   }
-  save_reason_ = SaveReason::kCommand;
-  dirty_at_save_start_ = services_.stats.dirty;
-  ++saves_started_;
   SaveEnded(status);
-  return last_save_error_;
 }
 
 void Durability::SaveAndReply(CommandContext& ctx) {
@@ -369,13 +291,16 @@ void Durability::SaveAndReply(CommandContext& ctx) {
 }
 
 void Durability::DirectoryReplaced() {
+  disk_.Run([&files = files_] { files.DirectoryReplaced(); }, {});
+  crash_log_.Pause("its directory was replaced");
   aof_.DirectoryReplaced();
   save_.reset();
   if (!config_.save.empty() && !dataset_incomplete()) StartBackgroundSave();
 }
 
 Durability::Started Durability::StartBackgroundSave() {
-  if (save_ != nullptr && save_reason_ != SaveReason::kFlush) return Started::kAlreadyRunning;
+  const bool is_requested = save_reason_ == SaveReason::kBackground || save_reason_ == SaveReason::kCommand;
+  if (save_ != nullptr && is_requested) return Started::kAlreadyRunning;
   if (dataset_incomplete()) return Started::kFailed;
   if (services_.unit.nested()) {
     save_scheduled_ = true;
@@ -396,20 +321,15 @@ void Durability::ReplyWhenSaveHasBegun(CommandContext& ctx, const StartReply& re
 
 void Durability::BeginSave(SaveReason reason) {
   if (save_ != nullptr && save_reason_ == SaveReason::kFlush) save_->Detach();  // the new save may never end
-  save_.reset();
-  SpareUnreadRdb();
-  save_reason_ = reason;
+  SnapshotOptions options = PrepareSave(reason);
   save_again_ = last_save_had_no_file_ = false;
   save_started_s_ = loop_.now().mono_ms() / 1000;
-  dirty_at_save_start_ = services_.stats.dirty;
-  SnapshotOptions options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
   // FLUSHALL is not in the stream yet. A replica that started from this file would continue with all the old keys gone.
   if (reason == SaveReason::kFlush) options.info.replication_id = {};
   // The save after FLUSHALL must be able to hand over all its output at once; see BackgroundSave::Detach.
   if (reason != SaveReason::kFlush)
     options.saves_memory = [this] { return services_.server_state.is_memory_in_danger(); };
   const std::string temporary = TemporaryRdbName();
-  ++saves_started_;
   save_ = BackgroundSave::ToReplacedFile(disk_, files_, config_.dbfilename, temporary, services_.keyspace, options,
                                          [this](const persistence::Status& status) { SaveEnded(status); });
 }
@@ -424,6 +344,12 @@ Durability::Cancelled Durability::CancelBackgroundSave() {
 }
 
 void Durability::SaveEnded(const persistence::Status& status) {
+  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed();
+  if (save_reason_ == SaveReason::kCrashLog) {
+    // Clients see only the saves that Redis would make.
+    if (!status.ok()) log::Warning("Cannot save {} for the crash log: {}", config_.dbfilename, status.text());
+    return save_.reset();
+  }
   last_ended_save_ = saves_started_;
   last_save_error_ = status.ok() ? Error() : Error("ERR " + status.text());
   flushed_ms_ = 0;
@@ -498,7 +424,7 @@ Error Durability::SetAppendOnly(bool on) {
     aof_.TurnOff();
     return {};
   }
-  aof_.LeaveOldLog();
+  aof_.TurnOn();
   // The new base waits for a dataset that is just arriving.
   if (dataset_incomplete() || StartRewrite() != Started::kFailed) return {};
   return "Unable to turn on AOF. Check server logs.";
@@ -506,7 +432,7 @@ Error Durability::SetAppendOnly(bool on) {
 
 Error Durability::ChangeDirectory(const std::function<Error()>& change) {
   if (disk_hangs()) return std::string(DiskState::kHangs);
-  const bool was_saving = save_ != nullptr;
+  const bool was_saving = save_ != nullptr && save_reason_ != SaveReason::kCrashLog;
   save_.reset();
   aof_.LeaveOldLog();
   Error error = aof_.Drain();  // what is under way there uses relative names
@@ -543,6 +469,8 @@ void Durability::FinishSavingFlush() {
 void Durability::EmptyFiles(std::function<void()> done) {
   save_.reset();
   aof_.LeaveOldLog();
+  crash_log_.Discard();
+  if (!config_.appendonly) disk_.Run([&files = files_] { files.ForgetAof(); }, {});
   last_save_error_ = {};
   on_emptied_ = [earlier = std::exchange(on_emptied_, nullptr), done = std::move(done)] {
     if (earlier) earlier();
@@ -578,11 +506,35 @@ void Durability::FinishEmptying() {
 void Durability::DatasetDiscarded() {
   discarded_ = true;
   save_.reset();
+  crash_log_.DatasetDiscarded();
   aof_.DatasetDiscarded();
+}
+
+void Durability::KeepReceivedRdb(std::unique_ptr<persistence::File> rdb, std::string path) {
+  const std::string id = config_.states_persistence ? std::string() : persistence::ReadRdbId(*rdb);
+  if (!id.empty()) crash_log_.BeginSave(id);
+  const auto status = std::make_shared<persistence::Status>();
+  const auto keep = [status, file = std::make_shared<std::unique_ptr<persistence::File>>(std::move(rdb)),
+                     &files = files_, from = std::move(path), to = config_.dbfilename] {
+    files.BeginSnapshot(/*replaces_aof=*/true);
+    *status = (*file)->Sync();
+    file->reset();  // some network file systems cannot rename an open file
+    if (status->ok()) *status = files.Rename(from, to);
+    if (status->ok()) *status = files.SyncDirectory(".");
+    if (status->ok()) return;
+    log::Warning("Cannot keep the received dataset as {}: {}", to, status->text());
+    static_cast<void>(files.Remove(from));
+  };
+  ++received_rdbs_;
+  disk_.Run(keep, [this, status, id] {
+    --received_rdbs_;
+    status->ok() ? crash_log_.OnSaved(id) : crash_log_.OnSaveFailed();
+  });
 }
 
 void Durability::DatasetReplaced() {
   discarded_ = false;
+  has_replaced_dataset_ = true;
   if (aof_.base_missing()) aof_.StartRewrite();  // if it fails, Cron tries again
 }
 
@@ -606,18 +558,33 @@ Error Durability::FinishForShutdown(LastFiles wanted) {
   }
   if (Error error = aof_.Drain()) return error;  // what was given up must not come into force after the last save
   if (Error error = aof_.FinishForShutdown(wanted.missing_aof_base && !dataset_incomplete())) return error;
-  if (!wanted.rdb) return {};
-  if (!dataset_incomplete()) {
+  if (!standby_.serving()) WriteLog();
+  if (wanted.rdb && dataset_incomplete()) {
+    log::Notice("Not saving: the dataset is not fully loaded, so the files keep their previous contents");
+  } else if (wanted.rdb && !wanted.even_unchanged_rdb && ShouldSpareRdb()) {
+    log::Notice("Not saving: this server has changed nothing, and {} is not its own", config_.dbfilename);
+  } else if (wanted.rdb) {
     log::Notice("Saving the final RDB snapshot before exiting.");
-    return Save();
+    if (Error error = Save()) return error;
+    wanted.discards_crash_log |= files_.IsHome(config_);
   }
-  log::Notice("Not saving: the dataset is not fully loaded, so the files keep their previous contents");
-  return {};
+  if (!wanted.discards_crash_log || start_ != nullptr) return {};
+  crash_log_.Discard();
+  return aof_.Drain();
+}
+
+// Redis would replace the file with older data, or with none.
+bool Durability::ShouldSpareRdb() {
+  if (services_.stats.dirty != dirty_at_start_ || has_replaced_dataset_ || !files_.IsHome(config_)) return false;
+  const DataFiles::State state = *files_.Look(/*waits=*/true);
+  const bool is_empty = services_.keyspace.size() == 0 && !services_.keyspace.HasSectionItems();
+  return !state.rdb_id.empty() && (state.is_lock_taken || (is_empty && !state.is_own_rdb));
 }
 
 Durability::Figures Durability::figures() const {
   Figures f = figures_;
   static_cast<AppendOnlyFile::Figures&>(f) = aof_.figures();
+  static_cast<CrashLog::Figures&>(f) = crash_log_.figures();
   f.loading = loading();
   if (loader_ != nullptr) {
     f.loading_total_bytes = loader_->total_bytes();

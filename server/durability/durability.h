@@ -16,6 +16,8 @@
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/durability/append_only_file.h"
+#include "server/durability/crash_log.h"
+#include "server/durability/data_files.h"
 #include "server/durability/disk_watch.h"
 #include "server/durability/files_end.h"
 #include "server/durability/recent_commands.h"
@@ -32,15 +34,14 @@ class EventLoop;
 
 class Durability {
  public:
-  Durability(EventLoop& loop, DiskThread& disk, persistence::FileSystem& files, Services& services,
-             ReplicationStream& stream);
+  Durability(EventLoop& loop, DiskThread& disk, DataFiles& files, Services& services, ReplicationStream& stream);
   ~Durability();
 
   // ---- start
-  // Loads what the directory holds, in slices while the loop answers LOADING; logs progress. Empty = done, otherwise
-  // the reason why the start must stop (file, offset, what to do).
+  // Loads the newest files (data_record.h), in slices while the loop answers LOADING; logs progress. Empty = done,
+  // otherwise the reason why the start must stop (file, offset, what to do).
   Error LoadAtStart();
-  bool loading() const { return loader_ != nullptr; }
+  bool loading() const { return loader_ != nullptr || is_preparing_; }
   // While loading: see files_end.h. FindFilesEnd returns the offset, and keeps the rest for files_end().
   std::optional<int64_t> FindFilesEnd();
   const std::optional<FilesEnd>& files_end() const { return files_end_; }
@@ -62,28 +63,33 @@ class Durability {
   std::optional<int64_t> loaded_offset() const { return loaded_offset_; }
   // DEBUG RELOAD and LOADAOF: the dataset makes room for what a file holds, or is overlaid with it. Blocks. Empty =
   // done.
-  enum class Source : uint8_t { kRdb, kAof };
+  using Source = FoundFiles::Source;
   enum class Room : uint8_t { kFlush, kOverlay };
   Error Reload(Source source, Room room);
-  // Opens the AOF for appending (creating base and manifest when new). Empty = done.
-  Error StartAppendOnly();
+  // Begins the AOF or the crash log. If the data came from other files, it first writes their base. Empty = done.
+  Error StartWriting();
+  const std::vector<DataRecord::Run>& earlier_runs() const { return earlier_runs_; }
 
   // ---- the turn
   // End of turn, before replies are flushed: writes the AOF buffer to the file and asks for a sync as appendfsync says.
   void EndOfTurn();
   void WriteLog();  // that alone, amid a script
   // Only the write; EndOfTurn still follows.
-  void WriteLogEarly() { aof_.Write(save_ != nullptr, AofFeed::Caller::kEndOfIteration); }
+  void WriteLogEarly();
   // For WAITAOF. Log offset of everything that is logged up to now; whether the log is on disk up to there, base
   // included.
   uint64_t LoggedUpTo() const { return aof_.LoggedUpTo(); }
   bool IsSynced(uint64_t logged) const { return aof_.IsSynced(logged); }
   // Up to which offset of the stream the log is known to be on disk; -1 without a complete AOF.
   int64_t SyncedStreamOffset() const { return aof_.SyncedStreamOffset(); }
-  void Cron();  // every 100 ms: save points, everysec, automatic rewriting
+  void Cron(bool is_link_up);  // every 100 ms: save points, everysec, automatic rewriting
+  void FollowConfiguration();  // after a change that may end the crash log
+  // A request of this size is arriving.
+  void ExpectRequest(size_t bytes) { crash_log_.MakeRoomFor(bytes); }
+  bool has_yielded_aof() const { return aof_.has_yielded(); }
   // Gathered for the AOF and not written yet.
   void ListBufferHolders(BufferHolders& holders) const;
-  size_t aof_buffer_bytes() const { return aof_.feed().memory_bytes(); }
+  size_t aof_buffer_bytes() const { return aof_.feed().memory_bytes() + crash_log_.memory_bytes(); }
   // Why writes are refused now (MISCONF ...), or empty.
   std::string WriteRefusal() const;
   // A quick test for whether WriteRefusal can find anything.
@@ -102,6 +108,8 @@ class Durability {
   // ---- RDB
   // For a shutdown and DEBUG RELOAD: blocks. Empty = done, else "ERR".
   Error Save();
+  // A snapshot for a replica or a tool begins. Its receiver may store it as this server's dbfilename.
+  void PrepareSend(SnapshotOptions& options);
   // SAVE. The snapshot is made in the background, and only the client waits for it.
   void SaveAndReply(CommandContext& ctx);
   // BGSAVE and BGREWRITEAOF; they may run at the same time.
@@ -129,7 +137,9 @@ class Durability {
   // be missing. Empty = all is on disk.
   struct LastFiles {
     bool rdb = true;
+    bool even_unchanged_rdb = false;  // see ShouldSpareRdb
     bool missing_aof_base = true;
+    bool discards_crash_log = false;
   };
   Error FinishForShutdown(LastFiles wanted);
 
@@ -149,7 +159,9 @@ class Durability {
   void DatasetDiscarded();
   // ... the primary's dataset is complete in its place (the AOF starts over from a new base), or we become a primary.
   void DatasetReplaced();
-  // Instead of that, if the AOF can take the primary's RDB file as its base (AppendOnlyFile::AdoptBase).
+  // Before that: the primary's RDB file becomes dbfilename. `rdb` is the open `path`.
+  void KeepReceivedRdb(std::unique_ptr<persistence::File> rdb, std::string path);
+  // Instead of both, if the AOF can take the primary's RDB file as its base (AppendOnlyFile::AdoptBase).
   bool CanAdoptRdb() const { return aof_.CanAdoptBase(); }
   void DatasetReplacedBy(std::unique_ptr<persistence::File> rdb, std::string path);
   // The files are gone with their directory, or stand where no start will find them.
@@ -158,7 +170,7 @@ class Durability {
   // primary.
   bool dataset_incomplete() const;
 
-  struct Figures : AppendOnlyFile::Figures {  // INFO persistence
+  struct Figures : AppendOnlyFile::Figures, CrashLog::Figures {  // INFO persistence
     bool loading = false, async_loading = false;
     int64_t loading_start_s = 0;
     uint64_t loading_total_bytes = 0, loading_loaded_bytes = 0;
@@ -176,16 +188,33 @@ class Durability {
   Figures figures() const;
 
  private:
-  enum class SaveReason : uint8_t { kBackground, kCommand, kFlush };
+  enum class SaveReason : uint8_t { kBackground, kCommand, kFlush, kCrashLog };
+  // From LoadAtStart to StartWriting.
+  struct Start {
+    FoundFiles found;
+    DataFiles::Loaded loaded;
+    persistence::CrashLogPlan log, unloaded_log;
+    int64_t expired_at_ms = 0;
+    uint64_t evicted = 0;
+    bool is_aof_unused = false;  // it has never had a command
+  };
 
   persistence::RecoveryOptions RecoveryOptionsNow() const;
-  // What is on disk and was not loaded must not be saved over: it may be all there is.
-  void SpareUnreadRdb();
+  Error LoadNewestFiles();
+  void FindCrashLog();
+  Error Load(Source source);
+  void FindPast(Source source, bool began_as_replica);
+  void RunAsLoading(const std::function<bool()>& is_done);
+  void ReportUnloadedFiles() const;
+  void KeepUnloadedLog();
+  bool ShouldSpareRdb();
   bool Work();
   void WatchDiskThread();
   bool disk_thread_hangs() const;
   bool disk_hangs() const { return disk_watch_.hangs() || disk_thread_hangs(); }
   void SaveIfDue();
+  SnapshotOptions PrepareSave(SaveReason reason);
+  void SaveNow(SaveReason reason);
   void BeginSave(SaveReason reason);
   void FinishEmptying();
   void SaveEnded(const persistence::Status& status);
@@ -194,28 +223,33 @@ class Durability {
 
   EventLoop& loop_;
   DiskThread& disk_;
-  persistence::FileSystem& files_;
+  DataFiles& files_;
   Services& services_;
   const config::Config& config_;
   ReplicationStream& stream_;
 
   Standby standby_;
   AppendOnlyFile aof_;
+  CrashLog crash_log_;
   bool delayed_writes_ = false;
   DiskWatch disk_watch_;
   uint64_t disk_job_ = 0;  // as of the last Cron
   WaitTimer disk_job_wait_;
   std::unique_ptr<DatasetApplier> loader_;
-  bool load_busy_ = false;
+  std::unique_ptr<Start> start_;
+  bool load_busy_ = false, is_preparing_ = false;
+  std::vector<DataRecord::Run> earlier_runs_;
   std::optional<FilesEnd> files_end_;
   std::optional<Past> past_;
   std::optional<int64_t> loaded_offset_ = 0;
-  bool unread_rdb_ = false;
+  bool has_replaced_dataset_ = false;
+  int received_rdbs_ = 0;    // that the disk thread is about to put in place
   bool discarded_ = false;   // for a primary's dataset that has not taken its place yet
   bool files_left_ = false;  // to the parent of this process
   bool save_scheduled_ = false, rewrite_scheduled_ = false;
   std::unique_ptr<BackgroundSave> save_;  // under way
   SaveReason save_reason_ = SaveReason::kBackground;
+  std::string saved_id_;  // of the last snapshot for dbfilename, if a crash log can continue it
   bool excuses_failed_save_ = false;
   bool save_again_ = false;  // SAVE was sent during another client's
   bool last_save_had_no_file_ = false;
@@ -224,7 +258,7 @@ class Durability {
   int64_t flushed_ms_ = 0;  // 0 once a save has replaced the file from before FLUSHALL
   std::function<void()> on_emptied_;
   int looks_for_rdb_ = 0;  // jobs of EmptyFiles on the disk thread
-  uint64_t dirty_at_last_save_ = 0, dirty_at_save_start_ = 0;
+  uint64_t dirty_at_start_ = 0, dirty_at_last_save_ = 0, dirty_at_save_start_ = 0;
   int64_t last_save_try_s_ = 0, save_started_s_ = 0;
   uint64_t saves_started_ = 0;
   Figures figures_;  // of what has ended

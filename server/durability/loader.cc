@@ -20,7 +20,7 @@ namespace tessera {
 
 DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::RecoveryPlan plan,
                                const persistence::RecoveryOptions& options, Services& services, PresentKeys present,
-                               ExpiredKeys expired)
+                               int64_t expired_at_ms)
     : loader_(files, std::move(plan), options),
       config_(services.config),
       types_(services.types.list()),
@@ -29,7 +29,7 @@ DatasetApplier::DatasetApplier(persistence::FileSystem& files, persistence::Reco
       dispatcher_(services.dispatcher),
       value_waits_(services.value_waits),
       session_(0, SessionKind::kLoader),
-      expired_(expired),
+      expired_at_ms_(expired_at_ms),
       pace_(config_),
       applier_(config_, services.types.list(), keyspace_, pace_, present),
       file_started_us_(MonotonicUs()) {
@@ -47,7 +47,7 @@ void DatasetApplier::BeginFile() {
   };
   if (files_done_ < loader_.plan().files.size()) {
     const bool is_rdb = file().kind == persistence::RecoveryFile::Kind::kRdb;
-    applier_.Begin({.name = file().path, .bytes = file().bytes, .expired = is_rdb ? expired_ : ExpiredKeys::kKeep});
+    applier_.Begin({.name = file().path, .bytes = file().bytes, .expired_at_ms = is_rdb ? expired_at_ms_ : 0});
   }
   records_.emplace(config_, types_, keyspace_, read, HasSecondProcessor());
 }
@@ -92,6 +92,7 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
   const auto argv = loader_.argv();
   const std::string& path = loader_.file().path;
   const uint64_t offset = loader_.command_offset();
+  ++commands_read_;
   if (const auto missing = MissingDatabase(argv, keyspace_.database_count())) {
     error_ = fmt::format("{}: at byte {}: '{}': {}", path, offset, argv[0], *missing);
     return false;

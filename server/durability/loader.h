@@ -22,10 +22,11 @@ class ValueWaits;
 
 class DatasetApplier {
  public:
-  // `present`: what becomes of a key that exists when an RDB file brings it. `expired` does not apply to an AOF base.
+  // `present`: what becomes of a key that exists when an RDB file brings it. For `expired_at_ms`, see
+  // RdbApplier::Source. It does not apply to an AOF base.
   DatasetApplier(persistence::FileSystem& files, persistence::RecoveryPlan plan,
                  const persistence::RecoveryOptions& options, Services& services, PresentKeys present,
-                 ExpiredKeys expired);
+                 int64_t expired_at_ms);
 
   // For the load at a start: a cache then evicts keys if the container is too small, and another server fails.
   void GuardMemory(Services& services) { guard_.emplace(services, LoadGuard::Load::kFilesAtStart, total_bytes()); }
@@ -42,13 +43,14 @@ class DatasetApplier {
   const LoadedRdb& rdb() const { return applier_.loaded(); }
   // Where the RDB file or the AOF ends in the replication stream, if it says.
   std::optional<int64_t> replication_offset() const {
-    const bool is_rdb = loader_.plan().files.front().kind == persistence::RecoveryFile::Kind::kRdb;
+    const bool is_rdb = loader_.plan().files.back().kind == persistence::RecoveryFile::Kind::kRdb;
     return is_rdb ? rdb().replication_offset : loader_.replication_offset();
   }
   // The replication history that the AOF ends in. None if a command failed, because the data may then differ.
   std::optional<persistence::AofHistory> history() const {
     return failed_commands_ + passed_over_ == 0 ? loader_.history() : std::nullopt;
   }
+  uint64_t commands() const { return commands_read_; }
   int last_database() const { return last_database_; }  // selected at the end of the AOF
   RecentCommands TakeRecentCommands() { return std::move(recent_); }
 
@@ -73,7 +75,7 @@ class DatasetApplier {
   const ValueWaits* const value_waits_;
   Session session_;  // executes the AOF's commands
   ReplayPrefetcher prefetcher_{keyspace_};
-  const ExpiredKeys expired_;
+  const int64_t expired_at_ms_;
   LoadPace pace_;
   RdbApplier applier_;
   std::optional<LoadGuard> guard_;
@@ -81,7 +83,7 @@ class DatasetApplier {
   LoadedRecord* waiting_record_ = nullptr;
   bool command_waits_ = false;
   std::string error_;
-  uint64_t failed_commands_ = 0, passed_over_ = 0;
+  uint64_t commands_read_ = 0, failed_commands_ = 0, passed_over_ = 0;
   RecentCommands recent_;
   int last_database_ = 0;
   size_t files_done_ = 0;

@@ -8,12 +8,12 @@
 namespace tessera {
 
 void PositionRecorder::OnNewHistory() {
-  // Other servers write the same bytes as Redis. Once a file names a history, it must be kept up to date.
-  enabled_ |= config_.has_bus();
+  // Once a file names a history, it must be kept up to date.
+  enabled_ |= is_wanted_();
   if (!enabled_) return;
   // A primary's stream selects its database again. A replica's stream continues in the one that is selected.
   if (stream_.following() && stream_.selected_db() >= 0) {
-    feed_.Add(protocol::EncodeCommand({"SELECT", std::to_string(stream_.selected_db())}));
+    add_(protocol::EncodeCommand({"SELECT", std::to_string(stream_.selected_db())}));
   }
   RecordPosition();
   wants_checksum_ = true;
@@ -22,13 +22,13 @@ void PositionRecorder::OnNewHistory() {
 void PositionRecorder::BeforeStreamCommands(std::string_view commands, int64_t end_offset) {
   if (!enabled_) return;
   const int64_t begin = end_offset - static_cast<int64_t>(commands.size());
-  if (begin != counted_offset_) feed_.Add(persistence::AofOffsetLine(begin));
-  if (commands.starts_with("*2\r\n$6\r\nSELECT")) feed_.Add(persistence::kAofStreamSelectLine);
+  if (begin != counted_offset_) add_(persistence::AofOffsetLine(begin));
+  if (commands.starts_with("*2\r\n$6\r\nSELECT")) add_(persistence::kAofStreamSelectLine);
   counted_offset_ = end_offset;
 }
 
 void PositionRecorder::BeforeLocalCommands() {
-  if (enabled_) feed_.Add(persistence::AofHistoryLine({}, 0));
+  if (enabled_) add_(persistence::AofHistoryLine({}, 0));
 }
 
 void PositionRecorder::AfterLocalCommands() {
@@ -49,10 +49,10 @@ void PositionRecorder::RecordPosition() {
   counted_offset_ = stream_.data_offset();
   history_offset_ = stream_.offset();
   // If a crash cuts the file between the lines, the new offset must not be paired with the old id.
-  feed_.Add(persistence::AofHistoryLine({}, 0));
-  feed_.Add(persistence::AofOffsetLine(counted_offset_));
+  add_(persistence::AofHistoryLine({}, 0));
+  add_(persistence::AofOffsetLine(counted_offset_));
   const std::string_view id = server_state_.known_as();
-  if (!id.empty()) feed_.Add(persistence::AofHistoryLine(id, history_offset_));
+  if (!id.empty()) add_(persistence::AofHistoryLine(id, history_offset_));
 }
 
 }  // namespace tessera

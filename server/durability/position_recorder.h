@@ -1,17 +1,16 @@
 // Writes the lines that record the AOF's position in the replication stream (persistence/aof/aof_position.h), so that
-// a restarted node can continue by a partial resynchronisation. Owned by AppendOnlyFile. Loop thread.
+// a restarted node can continue by a partial resynchronisation. Loop thread.
 //
 // PING, PUBLISH and the like advance the offset without being logged. The next logged command is therefore preceded by
 // its offset. Nothing is written for each of them: a log that ends earlier in the stream still holds the same data.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
 
-#include "server/config/config.h"
-#include "server/durability/aof_feed.h"
 #include "server/execution/server_state.h"
 #include "server/execution/stream.h"
 
@@ -19,9 +18,10 @@ namespace tessera {
 
 class PositionRecorder {
  public:
-  PositionRecorder(AofFeed& feed, const ReplicationStream& stream, const ServerState& server_state,
-                   const config::Config& config)
-      : feed_(feed), stream_(stream), server_state_(server_state), config_(config) {}
+  // `add` appends to the file. Nothing is written until `is_wanted` has returned true.
+  PositionRecorder(std::function<void(std::string_view)> add, const ReplicationStream& stream,
+                   const ServerState& server_state, std::function<bool()> is_wanted)
+      : add_(std::move(add)), stream_(stream), server_state_(server_state), is_wanted_(std::move(is_wanted)) {}
 
   // A file starts, or the replication id or the offset has changed.
   void OnNewHistory();
@@ -39,10 +39,10 @@ class PositionRecorder {
  private:
   void RecordPosition();
 
-  AofFeed& feed_;
+  const std::function<void(std::string_view)> add_;
   const ReplicationStream& stream_;
   const ServerState& server_state_;
-  const config::Config& config_;
+  const std::function<bool()> is_wanted_;
   bool enabled_ = false;
   bool wants_checksum_ = false;
   int64_t counted_offset_ = 0;  // the offset that a reader reaches by adding up the commands

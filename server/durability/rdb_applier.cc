@@ -45,7 +45,7 @@ Error RdbApplier::Apply(LoadedRecord& record, int64_t now_ms) {
   switch (record.kind) {
     case Kind::kString:
     case Kind::kValue:
-      error = ApplyEntry(record, now_ms);
+      error = ApplyEntry(record);
       pace_.CountKey();
       break;
     case Kind::kValuePart:
@@ -134,11 +134,11 @@ void RdbApplier::ApplyModuleAux(const LoadedRecord& record) {
   }
 }
 
-Error RdbApplier::ApplyEntry(LoadedRecord& record, int64_t now_ms) {
+Error RdbApplier::ApplyEntry(LoadedRecord& record) {
   if (!record.error.empty()) return std::string(record.error);
   if (!HasDatabase(record)) return MissingDatabaseText(record.database, keyspace_.database_count());
   const bool expires = record.entry.expiry_ms != persistence::kNoExpiry;
-  if (source_.expired == ExpiredKeys::kDrop && expires && record.entry.expiry_ms <= now_ms) {
+  if (source_.expired_at_ms != 0 && expires && record.entry.expiry_ms <= source_.expired_at_ms) {
     DropExpired(record);
     return {};
   }

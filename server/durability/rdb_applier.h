@@ -18,8 +18,6 @@ namespace tessera {
 
 // An RDB has each key once, so a key that exists already means damage, unless the RDB is loaded over a dataset.
 enum class PresentKeys : uint8_t { kRefuse, kReplace };
-// A replica keeps expired keys until its primary deletes them. Commands that follow an AOF base may need them too.
-enum class ExpiredKeys : uint8_t { kKeep, kDrop };
 
 // What an RDB says about itself, and what came of loading it.
 struct LoadedRdb {
@@ -46,7 +44,9 @@ class RdbApplier {
   struct Source {
     std::string name;  // for the log
     uint64_t bytes = 0;
-    ExpiredKeys expired = ExpiredKeys::kKeep;
+    // Keys that had expired at this time are dropped. With 0, all stay: a replica keeps them until its primary deletes
+    // them, and the commands after an AOF base may need them.
+    int64_t expired_at_ms = 0;
   };
   void Begin(Source source) { source_ = std::move(source); }
   // The error names the key and its offset, and gives advice.
@@ -74,7 +74,7 @@ class RdbApplier {
   void ApplyMetadata(const LoadedRecord& record, int64_t now_ms);
   void ApplyAux(const LoadedRecord& record, int64_t now_ms);
   void ApplyModuleAux(const LoadedRecord& record);
-  Error ApplyEntry(LoadedRecord& record, int64_t now_ms);
+  Error ApplyEntry(LoadedRecord& record);
   void DropExpired(LoadedRecord& record);
   bool HasDatabase(const LoadedRecord& record) const;
 

@@ -14,8 +14,12 @@ void AppendSelect(int db, std::string* out) { protocol::AppendCommand({"SELECT",
 }  // namespace
 
 void ReplicationStream::AddSink(StreamSink& sink) {
-  if (std::find(sinks_.begin(), sinks_.end(), &sink) == sinks_.end()) sinks_.push_back(&sink);
+  AddSinkQuietly(sink);
   BeginAnew();
+}
+
+void ReplicationStream::AddSinkQuietly(StreamSink& sink) {
+  if (std::find(sinks_.begin(), sinks_.end(), &sink) == sinks_.end()) sinks_.push_back(&sink);
 }
 
 void ReplicationStream::RemoveSink(StreamSink& sink) { std::erase(sinks_, &sink); }
@@ -57,7 +61,7 @@ void ReplicationStream::FeedFile(int db, std::span<const std::string_view> comma
   protocol::AppendCommand(command, &frame_);
   // The stream's next bytes go on in the database that they selected.
   if (db != selected_db_) AppendSelect(std::max(0, selected_db_), &frame_);
-  for (StreamSink* sink : sinks_) sink->OnLocal(frame_);
+  ForEachSink([this](StreamSink& sink) { sink.OnLocal(frame_); });
   position_ += frame_.size();
   Empty(frame_);
 }
@@ -83,19 +87,15 @@ void ReplicationStream::FeedControl(std::span<const std::string_view> command) {
 void ReplicationStream::FeedRaw(std::string_view bytes, Content content) {
   offset_ += static_cast<int64_t>(bytes.size());
   if (content == Content::kData) data_offset_ = offset_;
-  for (StreamSink* sink : sinks_) {
-    if (content == Content::kData) {
-      sink->OnStream(bytes, offset_);
-    } else {
-      sink->OnControl(bytes, offset_);
-    }
-  }
+  ForEachSink([&](StreamSink& sink) {
+    content == Content::kData ? sink.OnStream(bytes, offset_) : sink.OnControl(bytes, offset_);
+  });
   if (content == Content::kData) position_ += bytes.size();
 }
 
 void ReplicationStream::FeedLog(std::string_view bytes) {
   data_offset_ = offset_;
-  for (StreamSink* sink : sinks_) sink->OnLocal(bytes);
+  ForEachSink([bytes](StreamSink& sink) { sink.OnLocal(bytes); });
   position_ += bytes.size();
 }
 
@@ -112,7 +112,7 @@ void ReplicationStream::FeedExec(int db) {
 void ReplicationStream::Emit() {
   offset_ += static_cast<int64_t>(frame_.size());
   data_offset_ = offset_;
-  for (StreamSink* sink : sinks_) sink->OnStream(frame_, offset_);
+  ForEachSink([this](StreamSink& sink) { sink.OnStream(frame_, offset_); });
   position_ += frame_.size();
   Empty(frame_);
 }

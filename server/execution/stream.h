@@ -43,6 +43,9 @@ class ReplicationStream {
   bool active() const { return !sinks_.empty() || listener_ != nullptr; }
   void SetListener(CommandListener* listener) { listener_ = listener; }  // null: none
   void AddSink(StreamSink& sink);
+  // Without a new beginning, which would add commands to the stream.
+  void AddSinkQuietly(StreamSink& sink);
+  // Also from within a call to that sink.
   void RemoveSink(StreamSink& sink);
 
   // While we follow a primary, the history is its bytes alone, and the selected database is the one they selected.
@@ -86,6 +89,15 @@ class ReplicationStream {
  private:
   void Select(int db);
   void Emit();
+
+  template <typename Call>
+  void ForEachSink(Call call) {
+    for (size_t i = 0; i < sinks_.size();) {
+      StreamSink* const sink = sinks_[i];
+      call(*sink);
+      if (i < sinks_.size() && sinks_[i] == sink) ++i;
+    }
+  }
 
   std::vector<StreamSink*> sinks_;
   CommandListener* listener_ = nullptr;

@@ -47,7 +47,8 @@ std::string NotReadyReason(const Services& services) {
   if (BytesBehindPrimary(services) > kBehindBytesMax)
     return fmt::format("more than {} MB behind the primary", kBehindBytesMax >> 20);
   // A crash after a failover would lose what the shard has: the start would load what the files held before.
-  if (services.replication.is_replica() && services.config.appendonly && services.durability.SyncedStreamOffset() < 0)
+  if (services.replication.is_replica() && services.config.appendonly && !services.durability.has_yielded_aof() &&
+      services.durability.SyncedStreamOffset() < 0)
     return "the append-only file has no complete base yet";
   if (std::string reason = services.types.NotReadyReason(); !reason.empty()) return reason;
   if (services.group != nullptr)

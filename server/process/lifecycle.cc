@@ -318,6 +318,7 @@ bool Lifecycle::Finish() {
     Stay();
     return false;
   }
+  const bool discards = options_.save == ShutdownOptions::Save::kNoSave;
   // Half a dataset must not replace the whole one on disk.
   if (IsLoading(services_)) options_.save = ShutdownOptions::Save::kNoSave;
   const bool elsewhere_too = handed_over_ || services_.replication.primary_link_up();
@@ -330,7 +331,10 @@ bool Lifecycle::Finish() {
   const bool saves = MustSave() || WorthSaving();
   if (!amid_script && (saves || services_.config.appendonly)) services_.replication.ApplyWaitingCommands();
   const Error error = services_.durability.FinishForShutdown(
-      {.rdb = saves, .missing_aof_base = !amid_script && (!elsewhere_too || SaveMs() <= ms_left())});
+      {.rdb = saves,
+       .even_unchanged_rdb = options_.save == ShutdownOptions::Save::kSave,
+       .missing_aof_base = !amid_script && (!elsewhere_too || SaveMs() <= ms_left()),
+       .discards_crash_log = discards});
   if (error) {
     const bool elsewhere =
         (elsewhere_too || IsDispensableCopy(services_)) && options_.save != ShutdownOptions::Save::kSave;

@@ -8,7 +8,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <filesystem>
 #include <utility>
 
 #include "cluster/base/text.h"
@@ -19,8 +18,6 @@
 #include "server/config/container.h"
 #include "server/config/options.h"
 #include "server/config/supervision.h"
-#include "server/durability/aside_files.h"
-#include "server/durability/node_file_names.h"
 #include "server/net/own_addresses.h"
 #include "server/records/log.h"
 
@@ -49,40 +46,6 @@ std::string CheckDataDirectory(const Services& services) {
       "The server cannot save, because the data directory {0} is not writable: it belongs to user {1} and has mode "
       "{2:o}, and the server runs as user {3}. Give user {3} write access, or set dir to another directory",
       config.dir, directory.st_uid, directory.st_mode & ALLPERMS, geteuid());
-}
-
-std::string CheckAsideDirectories(const Services& services) {
-  static const bool kWasShared = IsAofInUse(services.config) || !AsideDirectories().empty();
-  const std::vector<std::string> names = kWasShared ? AsideDirectories() : std::vector<std::string>();
-  if (names.empty()) return {};
-  return fmt::format(
-      "The data directory has files that the next start may not load, most recently in {}. Give each server its own "
-      "dir. Delete the aside- directories when no server uses them and you do not need their data",
-      names.back());
-}
-
-bool HasAofNewerThanRdb(const config::Config& config) {
-  namespace fs = std::filesystem;
-  std::error_code error;
-  const fs::file_time_type saved = fs::last_write_time(config.dbfilename, error);  // the earliest time if there is none
-  for (fs::directory_iterator file(config.appenddirname, error); !error && file != fs::directory_iterator();
-       file.increment(error)) {
-    const std::string name = file->path().filename();
-    const bool is_increment = name.starts_with(config.appendfilename + ".") && name.ends_with(".incr.aof");
-    if (is_increment && file->file_size(error) != 0 && file->last_write_time(error) > saved) return true;
-  }
-  return false;
-}
-
-// CONFIG SET appendonly yes lasts only until a restart.
-std::string CheckUnreadAof(const Services& services) {
-  const config::Config& config = services.config;
-  static const bool kWasUnread = !config.appendonly && HasAofNewerThanRdb(config);
-  if (!kWasUnread || config.appendonly || access(config.appenddirname.c_str(), F_OK) != 0) return {};
-  return fmt::format(
-      "appendonly is off, so the AOF in {} was not loaded, although it has later writes than {}. To load it instead, "
-      "restart with appendonly yes. If you do not need it, delete that directory",
-      config.appenddirname, config.dbfilename);
 }
 
 // Redis's stock file has this line. Without a file it is deliberate, as for a sidecar.
@@ -161,8 +124,8 @@ std::string CheckAnnouncedAddress(const Services& services) {
 
 // Each returns its warning, or an empty string. INFO calls them, so they must be cheap.
 constexpr std::string (*kSetupChecks[])(const Services&) = {
-    CheckDataDirectory,  CheckAsideDirectories, CheckUnreadAof,    CheckLoopbackBind,
-    CheckUnreadPassword, CheckHashPrefixes,     CheckBusAddresses, CheckAnnouncedAddress,
+    CheckDataDirectory, CheckLoopbackBind, CheckUnreadPassword,
+    CheckHashPrefixes,  CheckBusAddresses, CheckAnnouncedAddress,
 };
 
 }  // namespace

@@ -251,7 +251,8 @@ void PrimaryLink::SendAcknowledgement() {
 
 int64_t PrimaryLink::ConfirmedOffset() const {
   const config::Config& config = services_.config;
-  const bool syncs = config.appendonly && config.appendfsync == config::AppendFsync::kAlways;
+  const bool syncs = config.appendonly && config.appendfsync == config::AppendFsync::kAlways &&
+                     !services_.durability.has_yielded_aof();
   return syncs ? services_.durability.SyncedStreamOffset() : stream_.offset();
 }
 

@@ -107,20 +107,6 @@ void PrimaryLink::KeepFilesAside() {
   if (!config.appendonly && config.save.empty()) return;
   // The last RDB file may be much older than the dataset. Clients could only get LOADING now anyway.
   if (!config.appendonly) static_cast<void>(services_.durability.Save());  // it logs a failure
-  services_.durability.WriteLog();
-  // The disk thread runs this before the jobs that replace the files.
-  disk_.Run(
-      [rdb = config.dbfilename, aof = AppendOnlyFile::PathsOf(config), has_aof = config.appendonly,
-       port = config.port] {
-        const std::string directory = NewAsideDirectory(port);
-        const persistence::Status status = has_aof
-                                               ? CopyAof(aof, persistence::JoinPath(directory, aof.append_directory))
-                                               : CopyRdb(rdb, persistence::JoinPath(directory, rdb));
-        if (!status.ok()) return log::Warning("Cannot keep this replica's last files: {}", status.text());
-        log::Warning("This replica's last files are kept in {}. Delete that directory if you do not need them",
-                     directory);
-      },
-      {});
 }
 
 void PrimaryLink::DiscardDataset() {
@@ -232,17 +218,7 @@ void PrimaryLink::KeepImage() {
         },
         {});
   }
-  const auto file = std::make_shared<std::unique_ptr<persistence::File>>(image->Take());
-  disk_.Run(
-      [file, &files = files_, from = image->path(), to = services_.config.dbfilename] {
-        persistence::Status status = (*file)->Sync();
-        file->reset();  // some network file systems cannot rename an open file
-        if (status.ok()) status = files.Rename(from, to);
-        if (status.ok()) return;
-        log::Warning("Cannot keep the received dataset as {}: {}", to, status.text());
-        (void)files.Remove(from).ok();
-      },
-      {});
+  services_.durability.KeepReceivedRdb(image->Take(), image->path());
 }
 
 }  // namespace tessera

@@ -31,7 +31,7 @@ RdbLoader::RdbLoader(Services& services, persistence::File& rdb, int64_t now_s)
       records_(
           services.config, services.types.list(), services.keyspace,
           [this](ValueBuilder& values) { return Read(values); }, HasSecondProcessor()) {
-  applier_.Begin({.name = "The primary's RDB", .bytes = SizeOf(rdb), .expired = ExpiredKeys::kKeep});
+  applier_.Begin({.name = "The primary's RDB", .bytes = SizeOf(rdb)});
 }
 
 const persistence::RdbReader* RdbLoader::Read(ValueBuilder& values) {

@@ -14,6 +14,7 @@
 #include "server/clients/clients.h"
 #include "server/config/config.h"
 #include "server/durability/background_save.h"
+#include "server/durability/durability.h"
 #include "server/durability/rdb_options.h"
 #include "server/execution/reply_barrier.h"
 #include "server/execution/server_state.h"
@@ -94,6 +95,7 @@ class Replicas::Snapshot {
     options.functions = contents.functions;
     if (!contents.keys) options.slot_filter = [](uint16_t) { return false; };
     options.info.replication_id = services.replication.replication_id();
+    services.durability.PrepareSend(options);
     for (Session* session : targets) {
       session->replica->state = State::kReceiving;
       session->receives_rdb = true;

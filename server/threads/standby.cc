@@ -12,9 +12,7 @@
 namespace tessera {
 namespace {
 
-// A call is taken over after one to two of these periods.
-constexpr std::chrono::milliseconds kWatchPeriod(10);
-// After so many periods without a call the thread sleeps, so that an idle server does not wake up.
+// After so many looks without a call the thread sleeps, so that an idle server does not wake up.
 constexpr int kIdlePeriodsMax = 50;
 constexpr std::chrono::seconds kExitWait(1);
 
@@ -40,6 +38,7 @@ void Standby::Call(const std::function<void()>& call, const std::function<void()
   on_delay_ = &on_delay;
   uint64_t number = calls_.load(std::memory_order_relaxed) + 1;
   calls_.store(number, std::memory_order_relaxed);
+  began_.store(std::chrono::steady_clock::now(), std::memory_order_relaxed);
   running_ = number;
   if (!watching_ && !watching_.exchange(true)) thread_.Run([this] { Watch(); }, {});
   call();
@@ -57,8 +56,9 @@ void Standby::Watch() {
   for (int idle_periods = 0; !stopping_;) {
     const uint64_t calls = calls_;
     uint64_t number = running_;
-    std::this_thread::sleep_for(kWatchPeriod);
-    if (number != kNoCall && number != kTakenOver && running_.compare_exchange_strong(number, kTakenOver)) Serve();
+    const bool is_running = number != kNoCall && number != kTakenOver;
+    std::this_thread::sleep_until((is_running ? began_.load() : std::chrono::steady_clock::now()) + kTakeOverAfter);
+    if (is_running && running_.compare_exchange_strong(number, kTakenOver)) Serve();
     idle_periods = calls == calls_ ? idle_periods + 1 : 0;
     if (idle_periods < kIdlePeriodsMax) continue;
     watching_ = false;

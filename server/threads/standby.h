@@ -20,6 +20,8 @@ class EventLoop;
 
 class Standby {
  public:
+  static constexpr std::chrono::milliseconds kTakeOverAfter{10};
+
   // `on_thread_change` runs on the thread that has just got the loop.
   Standby(EventLoop& loop, std::function<void()> on_thread_change);
   ~Standby();
@@ -44,6 +46,7 @@ class Standby {
   const std::function<void()>* on_delay_ = nullptr;
   bool serving_ = false;
   std::atomic<uint64_t> calls_ = 0;
+  std::atomic<std::chrono::steady_clock::time_point> began_;
   std::atomic<uint64_t> running_ = kNoCall;  // the number of the call
   std::atomic<bool> returned_ = false;       // the call that was taken over
   std::atomic<bool> watching_ = false, stopping_ = false;

@@ -4,7 +4,6 @@
 #include <string>
 #include <vector>
 
-#include "persistence/files/posix_file_system.h"
 #include "server/all_types.h"
 #include "server/config/options.h"
 #include "server/parts.h"
@@ -22,7 +21,7 @@ struct LocalServer {
   uint64_t IndexBytes();
 
   config::Options options{AllOptionsWithTypes()};
-  persistence::PosixFileSystem files;
+  DataFiles files;
   Parts parts;
   Session session{parts.clients.NextId()}, loader{parts.clients.NextId(), SessionKind::kLoader};
 };

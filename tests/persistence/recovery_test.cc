@@ -73,7 +73,6 @@ TEST_F(Recovery, PlansNothingInAnEmptyDirectory) {
   EXPECT_TRUE(PlanRecovery(disk_, rdb_)->files.empty());
   Result<RecoveryPlan> plan = PlanRecovery(disk_, aof_);
   EXPECT_TRUE(plan->files.empty());
-  EXPECT_EQ(plan->ignored_rdb, "");
 }
 
 TEST_F(Recovery, LoadsTheRdbFileUnlessAppendOnly) {
@@ -81,7 +80,6 @@ TEST_F(Recovery, LoadsTheRdbFileUnlessAppendOnly) {
   EXPECT_EQ(Load(disk_, rdb_).records, "k=v | ");
   Result<RecoveryPlan> plan = PlanRecovery(disk_, aof_);
   EXPECT_TRUE(plan->files.empty());
-  EXPECT_EQ(plan->ignored_rdb, "dump.rdb");
 }
 
 TEST_F(Recovery, LoadsBaseThenIncrementsInOrder) {
@@ -96,7 +94,6 @@ TEST_F(Recovery, LoadsBaseThenIncrementsInOrder) {
   ASSERT_EQ(plan->files.size(), 3u);
   EXPECT_EQ(plan->files[0].kind, RecoveryFile::Kind::kAofBase);
   EXPECT_EQ(plan->files[1].kind, RecoveryFile::Kind::kAofIncrement);
-  EXPECT_EQ(plan->ignored_rdb, "");
   EXPECT_EQ(Load(disk_, aof_).records, "k=v | SET a 1 | SET b 2 | ");
 }
 

@@ -12,7 +12,8 @@ from .process import run, temporary_directory
 REFUSE_SAVES = "refuse-saves"
 
 
-def network_share() -> list[str]:
-    library = os.path.join(temporary_directory(), "network_share.so")
-    run(["cc", "-shared", "-fPIC", "-o", library, os.path.join(os.path.dirname(os.path.abspath(__file__)), "network_share.c")])
+def network_share(mock: str = "network_share") -> list[str]:
+    """`mock` may also be smb_share, which has the locks of SMB."""
+    library = os.path.join(temporary_directory(), f"{mock}.so")
+    run(["cc", "-shared", "-fPIC", "-o", library, os.path.join(os.path.dirname(os.path.abspath(__file__)), f"{mock}.c")])
     return ["env", f"LD_PRELOAD={library}", f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]

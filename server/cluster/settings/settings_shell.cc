@@ -67,8 +67,10 @@ void TakeSharedAppendOnly(persistence::FileSystem& files, config::Config& config
   settings::Saved saved;
   if (!bytes.ok() || !Decode(*bytes, saved) || !saved.state.entries.contains(shared::kAppendOnly)) return;
   // The files fit the value that the node had last. A newer one is applied after they are loaded.
-  if (const auto last = saved.last_applied.find(shared::kAppendOnly); last != saved.last_applied.end())
+  if (const auto last = saved.last_applied.find(shared::kAppendOnly); last != saved.last_applied.end()) {
     config.appendonly = last->second == "yes";
+    config.states_persistence = true;
+  }
   // The process ended before the new AOF had its base, so the RDB file still has the data.
   const auto outdated = saved.last_applied.find(kOutdatedAofBase);
   if (outdated != saved.last_applied.end() && outdated->second == AofBaseOnDisk(files, config))

@@ -69,6 +69,7 @@ void ConfigSet(CommandContext& ctx) {
   const uint64_t saves_before = count_saves();
   const std::string refusal = ctx.services.options.Set(ctx.argv.subspan(2), caller);
   if (!refusal.empty()) return ctx.reply.Error(refusal);
+  ctx.services.durability.FollowConfiguration();
   for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2)
     if (const config::Option* option = ctx.services.options.Find(ctx.argv[i]); !option->InEffect())
       log::Warning("Option '{}' is accepted, but without effect in this version", option->name);

@@ -40,6 +40,7 @@ class Kind(NamedTuple):
 
 KINDS = {
     "pressure": Kind(Situation.draw, stage.play, judge, (*LOADS, "work")),
+    "disk": Kind(Situation.draw_with_disk, stage.play, judge, (*LOADS, "work")),
     "long": Kind(long_situation.Situation.draw, long_stage.play, long_judge, long_situation.OPTIONAL),
 }
 
@@ -54,7 +55,7 @@ def parse_options():
     add, parts = parser.add_argument, [part for kind in KINDS.values() for part in kind.optional]
     add("--server", default=DEFAULT_SERVER, help="default: $TESSERA_SERVER, or the quick build")
     add("--reference", default="redis", help="redis ($TESSERA_REDIS_8, the default), valkey ($TESSERA_VALKEY), or the path of a server")
-    add("--kind", choices=KINDS, default="pressure", help="pressure on memory (the default), or long commands on hot keys")
+    add("--kind", choices=KINDS, default="pressure", help="pressure on memory (the default), the same with a slow disk, or long commands")
     add("--seeds", "--seed", type=_seeds, default=[random.randrange(10**9)], help="such as 7, 1-150 or 3,8-12; default: a new one")
     add("-j", "--jobs", type=int, default=1, help="situations at a time")
     add("--without", nargs="+", default=[], choices=parts, help="leave these out, to find the cause of a failure")

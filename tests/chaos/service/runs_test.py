@@ -70,8 +70,9 @@ def test_messages_for_many_slow_subscribers_fit_into_a_full_container(options, s
 @pytest.mark.long_form(25, seeds=150)
 @pytest.mark.against("redis-8", "valkey")
 @pytest.mark.xdist_group("full-memory")  # together they would starve the other runs
-def test_situations(options):
-    check(options, "pressure", f"{options.seed}-{options.seed + options.seeds - 1}")
+@pytest.mark.parametrize("kind", ["pressure", "disk"])
+def test_situations(options, kind):
+    check(options, kind, f"{options.seed}-{options.seed + options.seeds - 1}")
 
 
 @pytest.mark.release

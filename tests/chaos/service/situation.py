@@ -1,9 +1,9 @@
 """What a seed draws. Each load and each kind of work has its own generator, so a new table entry changes no other draw."""
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from .amounts import MB
+from .amounts import KB, MB, size, spread
 from .data import Values
 from .loads import LOADS
 from .work import WORK, Work
@@ -20,12 +20,13 @@ class Machine:
     values: Values
 
     @classmethod
-    def draw(cls, chance):
+    def draw(cls, chance, is_store):
         # The share of the container that maxmemory has. The Helm chart gives it 75 %.
         percent = chance.choices((None, 75, 50), (10, 9, 1))[0]
         # The smallest container has 128 MB, because the program itself needs some.
         maxmemory = chance.choice((96, 144, 192) if percent == 75 else (64, 96, 128) if percent else (32, 48, 64)) * MB
         policy = chance.choices(("allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"), (7, 1, 1, 2))[0]
+        policy = "noeviction" if is_store else policy
         percent_full = 100 if chance.random() < (0.25 if policy == "noeviction" else 0.9) else chance.randrange(50, 95, 5)
         container = maxmemory * 100 // percent if percent else None
         return cls(maxmemory, container, policy, percent_full, Values.draw(chance, maxmemory * percent_full // 100))
@@ -44,19 +45,38 @@ class Machine:
 
 
 @dataclass(frozen=True)
+class Disk:
+    bytes_per_s: int
+    cache_bytes: int
+    sync_s: float
+
+    @classmethod
+    def draw(cls, chance):
+        return cls(spread(chance, 2 * MB, 60 * MB), spread(chance, 64 * KB, 32 * MB), chance.choice((0, 0, 0.02, 0.5)))
+
+    def __str__(self):
+        return f"default persistence on a disk of {size(self.bytes_per_s)}/s in steps of {size(self.cache_bytes)}, syncs of {self.sync_s} s"
+
+
+@dataclass(frozen=True)
 class Situation:
     machine: Machine
     work: Work
     loads: dict  # by name
+    disk: Disk | None = None  # with one, the servers have their default persistence
 
     @classmethod
-    def draw(cls, seed, without=()):
+    def draw_with_disk(cls, seed, without=()):
+        return replace(cls.draw(f"{seed}:disk", without, is_store=True), disk=Disk.draw(random.Random(f"{seed}:disk")))
+
+    @classmethod
+    def draw(cls, seed, without=(), is_store=False):
         """`without` names loads to leave out, or `work`."""
 
         def chance(name):
             return random.Random(f"{seed}:{name}")
 
-        machine = Machine.draw(chance("machine"))
+        machine = Machine.draw(chance("machine"), is_store)
         # The first of exponential times chooses by weight.
         work = min(WORK, key=lambda name: chance(f"has {name}").expovariate(WORK[name][1]))
         shares = {name: kind.without_work if work == "none" else kind.with_work for name, kind in LOADS.items()}
@@ -71,4 +91,4 @@ class Situation:
         return {*self.work.expected_errors, *["OOM"] * is_full_store}
 
     def __str__(self):
-        return "; ".join(map(str, (self.machine, self.work, *self.loads.values())))
+        return "; ".join(map(str, (self.machine, self.work, *self.loads.values(), *filter(None, [self.disk]))))

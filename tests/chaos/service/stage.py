@@ -11,6 +11,7 @@ from support import process
 from support.memory_group import MemoryGroup
 from support.process import Server
 from support.resp import ReplyError, parse_info
+from support.slow_disk import SlowDisks
 
 from .bystander import stand_by
 from .clock import Clock
@@ -41,7 +42,13 @@ class Stage:
 
     def start_server(self, prefix=(), **options):
         """The server under pressure."""
+        disk = self._situation.disk
+        disks = SlowDisks() if disk and not prefix else None  # a save brings its own
+        prefix = disks.prefix if disks else prefix
         self.server = self.start_partner([*(self._group.prefix() if self._group else ()), *prefix], **options)
+        if disks:
+            disks.limit(self.server, disk.bytes_per_s, disk.cache_bytes)
+            disks.slow_down(self.server, sync_s=disk.sync_s)
         return self.server
 
     def start_partner(self, prefix=(), **options):
@@ -49,6 +56,7 @@ class Stage:
         machine = self._situation.machine
         # Without compression, the speed of a disk or a link decides how long a snapshot takes.
         options |= {"maxmemory": machine.maxmemory, "maxmemory_policy": machine.policy, "rdbcompression": "no"}
+        options |= {"save": None} if self._situation.disk else {}
         return Server(self._program, prefix=prefix, repl_diskless_sync_delay=0, **options).start()
 
     def tally(self, name):

@@ -136,7 +136,7 @@ class Save(Work):
         def attempt():
             client("BGSAVE")
             has_ended = _until(stage, lambda: client.info("persistence")["rdb_bgsave_in_progress"] == "0")
-            return has_ended and os.path.exists(server.path("dump.rdb"))
+            return has_ended and os.path.exists(server.path("dump.rdb")) and client.info("persistence")["rdb_last_bgsave_status"] == "ok"
 
         return lambda: _attempts(stage, attempt)
 

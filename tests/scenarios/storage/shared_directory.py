@@ -1,17 +1,17 @@
 """Several servers with one data directory, and volumes that lack something."""
 
+import fcntl
 import glob
 import os
-import re
 import shutil
 import signal
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from support.cluster import info_of, redis_cli
 from support.cluster_client import ClusterClient
+from support.folders import data_files, until_rewritten
 from support.network_share import network_share
 from support.ports import free_port
 from support.process import Server, at_end, run, temporary_directory
@@ -31,8 +31,8 @@ def keys(server):
     return sorted(key.decode() for key in server.call("KEYS", "*"))
 
 
-def aside(directory):
-    return sorted(glob.glob(f"{directory}/aside-*"))
+def kept_files(directory):
+    return sorted(glob.glob(f"{directory}/*.not-loaded*"))
 
 
 def keys_in(binary, directory, **settings):
@@ -82,15 +82,15 @@ def test_a_cluster_in_one_directory_keeps_its_keys(options, files):
         equal([server.wait() for server in nodes], [0 if ending == signal.SIGTERM else -ending] * 6)
         for server in order:
             equal((file_names(server.start()), keys(server)), before[nodes.index(server)])
-    equal(aside(directory), [])
+    equal(kept_files(directory), [])
 
 
 @pytest.mark.extended
 def test_nodes_find_their_files_in_a_copied_directory(options):
     directory = temporary_directory()
     first = node(options.server, directory, f"{directory}/a").start()
-    first.kill()
     equal(file_names(node(options.server, directory, f"{directory}/b").start()), ("dump-b.rdb", "appendonlydir-b"))
+    first.kill()
     copy = shutil.copytree(directory, os.path.join(temporary_directory(), "copy"), ignore=shutil.ignore_patterns(".*"))
     equal(file_names(node(options.server, copy, f"{copy}/b").start()), ("dump-b.rdb", "appendonlydir-b"))
     first = node(options.server, copy, f"{copy}/a").start()
@@ -110,9 +110,24 @@ def test_the_usual_reset_empties_all_nodes(options):
         equal(server.terminate(), 0)
     run(["rm", "-r", *(f"{directory}/{name}" for name in ("a.conf", "b.conf", "dump.rdb", "appendonlydir"))])
     equal([keys(server.start()) for server in nodes], [[], []])
-    (kept,) = aside(directory)
-    contains(nodes[1].info("server")["config_warnings"], os.path.basename(kept))
-    equal(keys_in(options.server, kept, **AOF), ["old"])
+    equal(keys_in(options.server, directory, dbfilename="dump-b.rdb.not-loaded"), ["old"])
+
+
+@pytest.mark.parametrize("files", [AOF, SNAPSHOTS], ids=["aof", "snapshots"])
+def test_a_node_that_is_alone_may_get_another_nodes_file(options, files):
+    server = node(options.server, temporary_directory(), "a", **files).start()
+    fill_alone(server, "k")
+    equal(server.terminate(), 0)
+    equal((keys(server.start(cluster_config_file="b.conf")), file_names(server)), (["k"], ("dump.rdb", "appendonlydir")))
+    equal(glob.glob(server.path("*.owner")), [])
+
+
+def test_a_new_node_leaves_the_files_of_a_stopped_one_in_a_shared_directory(options):
+    directory = temporary_directory()
+    first, _ = (node(options.server, directory, name, **AOF).start() for name in "ab")
+    fill_alone(first, "k")
+    equal(first.terminate(), 0)
+    equal((keys(node(options.server, directory, "c", **AOF).start()), keys(first.start())), ([], ["k"]))
 
 
 @pytest.mark.extended
@@ -124,7 +139,7 @@ def test_servers_with_different_snapshots_keep_their_own_aofs(options):
             servers[name].call("INCR", name)
             equal(servers[name].terminate(), 0)
         equal([keys(servers[name].start()) for name in order], [[name] for name in order])
-    equal((file_names(servers["b"]), aside(directory)), (("b.rdb", "appendonlydir-b"), []))
+    equal((file_names(servers["b"]), kept_files(directory)), (("b.rdb", "appendonlydir-b"), []))
 
 
 def test_nodes_keep_names_that_differ(options):
@@ -132,7 +147,6 @@ def test_nodes_keep_names_that_differ(options):
     for name in "ab":
         server = node(options.server, directory, name, dbfilename=f"{name}.rdb", appendfilename=f"{name}.aof", **AOF).start()
         equal(file_names(server), (f"{name}.rdb", "appendonlydir"))
-    equal(aside(directory), [])
 
 
 @pytest.mark.release
@@ -150,65 +164,135 @@ def test_nodes_that_shared_an_aof_under_redis_keep_their_keys(options):
     assert file_names(new["a"]) != file_names(new["b"])
 
 
-def overlapping_servers(binary, old_binary=None):
-    old = Server(old_binary or binary, **AOF).start()
+def overlapping_servers(binary, old_binary=None, **settings):
+    old = Server(old_binary or binary, **AOF, **settings).start()
     old.call("SET", "early", 1)
-    new = Server(binary, directory=old.directory, **AOF).start()
-    old.call("SET", "old", 1)
-    new.call("SET", "new", 1)
+    new = Server(binary, directory=old.directory, **AOF, **settings).start()
+    for server, key in ((old, "old"), (new, "new"), (old, "older")):
+        server.call("SET", key, "x" * 5000)  # each write gets a checksum line
     return old, new
 
 
+OVERLAP = ["early", "new", "old", "older"]
+
+
+def rewrite(server):
+    server.call("BGREWRITEAOF")
+    until_rewritten(server)
+
+
 @pytest.mark.parametrize("ending", [Server.terminate, Server.kill])
-def test_a_rolling_update_keeps_the_writes_of_the_new_server(options, ending):
-    old, new = overlapping_servers(options.server)
-    contains(new.log(), f"is in use by process {old.pid}")
+@pytest.mark.parametrize("volume", ["local", "smb_share", "network_share"])
+def test_a_rolling_update_keeps_the_writes_of_both_servers(options, volume, ending):
+    old, new = overlapping_servers(options.server, prefix=() if volume == "local" else network_share(volume))
     ending(old)
-    eventually(lambda: "has ended" in new.log(), 30, "the new server takes over")
-    new.call("BGREWRITEAOF")
-    eventually(lambda: new.info()["aof_rewrites"] == "1", 30, "the rewrite ends")
     new.call("SET", "late", 1)
-    new.kill()
-    equal(keys_in(options.reference, new.directory, **AOF), ["early", "late", "new"])
-    (kept,) = aside(new.directory)
-    equal(keys_in(options.server, kept, **AOF), ["early", "old"])
+    ending(new)
+    equal(keys(new.start()), sorted([*OVERLAP, "late"]))
+    equal((data_files(new.directory), keys_in(options.reference, new.directory, **AOF)), (["appendonlydir"], keys(new)))
 
 
 def test_a_rolling_update_from_redis(options):
     old, new = overlapping_servers(options.server, options.reference)
     equal((old.terminate(), new.terminate()), (0, 0))
-    equal(keys(new.start()), ["early", "new"])
-    equal(keys_in(options.server, aside(new.directory)[0], **AOF), ["early", "old"])
+    equal(keys(new.start()), OVERLAP)
+
+
+@pytest.mark.parametrize("third_stays", [False, True])
+def test_a_rollback_after_an_update_loses_nothing(options, third_stays):
+    old, new = overlapping_servers(options.server)
+    equal(old.terminate(), 0)
+    third = Server(options.server, directory=old.directory, **AOF).start()
+    if not third_stays:
+        equal(third.terminate(), 0)
+    new.call("SET", "late", 1)
+    equal(new.terminate(), 0)
+    equal((keys(new.start()), data_files(new.directory)), (sorted([*OVERLAP, "late"]), ["appendonlydir"]))
 
 
 @pytest.mark.parametrize("ending", [Server.terminate, Server.kill])
-def test_a_second_server_that_ends_first_leaves_the_aof_alone(options, ending):
+def test_an_idle_second_server_costs_no_write(options, ending):
+    first = Server(options.server, **AOF, **SNAPSHOTS).start()
+    second = Server(options.server, directory=first.directory, **AOF, **SNAPSHOTS).start()
+    for key in "ab":
+        first.call("SET", key, 1)
+        if key == "b":
+            rewrite(first)
+            eventually(lambda: "writes no AOF for now" in second.log(), 30, "the second server notices the rewrite")
+        ending(first)
+        equal(keys(first.start())[-1], key)
+    equal((first.terminate(), second.terminate(), keys(first.start())), (0, 0, ["a", "b"]))
+
+
+def test_the_new_server_writes_the_aof_again_after_a_rewrite_by_the_old_one(options):
     old, new = overlapping_servers(options.server)
-    ending(new)
-    eventually(lambda: "are kept in aside-" in old.log() + new.log(), 30, "the log names the directory")
-    old.kill()
-    equal(keys(old.start()), ["early", "old"])
-    equal(keys_in(options.server, aside(old.directory)[0], **AOF), ["early", "new"])
+    rewrite(old)
+    eventually(lambda: "writes no AOF for now" in new.log(), 30, "the new server notices the rewrite")
+    new.call("SET", "late", 1)
+    equal(old.terminate(), 0)
+    eventually(lambda: new.info()["aof_rewrites"] == "1", 30, "the new server makes its own AOF")
+    new.kill()
+    equal(keys(new.start()), ["early", "late", "new"])
+    new.kill()
+    equal(keys(new.start(appenddirname="appendonlydir.not-loaded")), ["early", "old", "older"])
+
+
+def test_two_servers_keep_to_their_own_databases(options):
+    old, new = overlapping_servers(options.server)
+    size = sum(map(os.path.getsize, glob.glob(old.path("appendonlydir/*.[ar][od][fb]"))))
+    eventually(lambda: int(old.info()["aof_current_size"]) >= size, 30, "the old server notices the new one")
+    with old.client() as one, new.client() as other:
+        other.ok("SELECT", 1)
+        for key in "ab":
+            one.ok("SET", key, 1)
+            other.ok("SET", key.upper(), 1)
+    equal((old.terminate(), new.terminate(), keys(new.start())), (0, 0, ["a", "b", *OVERLAP]))
+
+
+@pytest.mark.parametrize("files", [AOF, {"save": None}], ids=["aof", "defaults"])
+def test_locks_that_are_never_released_cost_no_write(options, files):
+    server = Server(options.server, **files).start()
+    server.call("SET", "a", 1)
+    server.kill()
+    for path in glob.glob(server.path(".*")):
+        descriptor = os.open(path, os.O_RDONLY)
+        at_end(lambda descriptor=descriptor: os.close(descriptor))
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+    for key in "bc":
+        server.start().call("SET", key, 1)
+        equal(server.terminate(), 0)
+    equal(keys(server.start()), ["a", "b", "c"])
 
 
 @pytest.mark.parametrize("steps", range(3))
-def test_the_next_start_finishes_a_takeover(options, steps):
-    old, new = overlapping_servers(options.server)
-    new.stop()
-    equal(old.terminate(), 0)
-    new.kill()
-    with open(old.path(JOURNAL), "a") as journal:
-        if steps >= 1:
-            journal.write("aside-old\n")
-            os.renames(old.path("appendonlydir/appendonly.aof.manifest"), old.path("aside-old/appendonlydir/appendonly.aof.manifest"))
-        if steps >= 2:
-            for path in glob.glob(old.path("appendonlydir/*")):
-                shutil.move(path, old.path("aside-old/appendonlydir"))
-            journal.write("moved\n")
-            shutil.move(glob.glob(old.path("aside-2*/appendonlydir/*.incr.aof"))[0], old.path("appendonlydir"))
-    equal(keys(new.start()), ["early", "new"])
-    (kept,) = aside(old.directory)
-    equal(keys_in(options.server, kept, **AOF), ["early", "old"])
+def test_the_start_finishes_a_takeover_of_the_last_release(options, steps):
+    old, new = Server(options.server, **AOF).start(), Server(options.server, **AOF).start()
+    for server, key in ((old, "old"), (new, "new")):
+        server.call("SET", key, 1)
+        equal(server.terminate(), 0)
+    os.renames(new.path("appendonlydir"), old.path("aside-new/appendonlydir"))
+    Path(old.path(".appendonlydir.appendonly.aof.lock")).write_text("process 1 on host (port 1)\n1\nprimary\nstopped\n")
+    Path(old.path(JOURNAL)).write_text("".join(["aside-new\n", "aside-new.first\n", "moved\n"][: steps + 1]))
+    for name in os.listdir(old.path("appendonlydir"))[: (0, 1, None)[steps]]:
+        os.makedirs(old.path("aside-new.first/appendonlydir"), exist_ok=True)
+        shutil.move(old.path("appendonlydir", name), old.path("aside-new.first/appendonlydir"))
+    equal((keys(old.start()), os.path.exists(old.path(JOURNAL))), (["new"], False))
+    equal(keys_in(options.server, old.path("aside-new.first"), **AOF), ["old"])
+
+
+@pytest.mark.parametrize("files", [AOF, {"save": None}], ids=["aof", "defaults"])
+@pytest.mark.parametrize("order", [1, -1], ids=["primary first", "replica first"])
+def test_a_replica_in_the_directory_of_its_primary_doubles_no_write(options, files, order):
+    primary = Server(options.server, repl_diskless_sync_delay=0, **files)
+    replica = Server(options.server, directory=primary.directory, replicaof=[primary.host, primary.port], **files)
+    for server in (primary, replica)[::order]:
+        server.start()
+    for count in (1, 2, 3):
+        with primary.client() as client:
+            equal((client("INCR", "count"), client("WAIT", 1, 30_000)), (count, 1))
+        equal(primary.terminate(), 0)
+        primary.start()
+    equal((replica.terminate(), primary.terminate(), primary.start().call("GET", "count")), (0, 0, b"3"))
 
 
 def test_a_replica_does_not_replace_the_aof_of_its_primary(options):
@@ -220,7 +304,7 @@ def test_a_replica_does_not_replace_the_aof_of_its_primary(options):
     primary.call("SET", "late", 1)
     primary.kill()
     equal(replica.terminate(), 0)
-    equal((keys(primary.start()), aside(primary.directory)), (["early", "late"], []))
+    equal((keys(primary.start()), kept_files(primary.directory)), (["early", "late"], []))
 
 
 @pytest.mark.extended
@@ -230,7 +314,7 @@ def test_a_replica_of_another_primary_takes_the_aof_over(options):
     old = Server(options.server, **AOF).start()
     new = Server(options.server, directory=old.directory, replicaof=[primary.host, primary.port], **AOF).start()
     equal(old.terminate(), 0)
-    eventually(lambda: "has ended" in new.log(), 30, "the replica takes over")
+    eventually(lambda: new.info()["aof_rewrites"] == "1", 30, "the replica takes over")
     equal(new.terminate(), 0)
     equal(keys(old.start()), ["k"])
 
@@ -261,21 +345,6 @@ def test_a_server_that_is_alone_keeps_the_usual_names(options):
     server.call("SAVE")
     for directory, more in ((first, ["other.rdb"]), (second, [])):
         equal(sorted(name for name in os.listdir(directory) if not name.startswith((".", "server-"))), ["appendonlydir", "dump.rdb", *more])
-
-
-@pytest.mark.extended
-def test_the_remedy_for_an_aof_of_two_writers_works(options):
-    # Without locks, both servers append to the same file, as those of earlier versions did.
-    first = Server(options.server, prefix=network_share(), **AOF).start()
-    second = Server(options.server, directory=first.directory, prefix=first.prefix, **AOF).start()
-    for server, key in ((first, "a"), (second, "b"), (first, "c")):
-        server.call("SET", key, 1)
-    equal((first.terminate(), second.terminate(), first.launch().wait()), (0, 0, 1))
-    contains(first.log(), "two servers have written")
-    subprocess.run(re.findall(r"LC_ALL=C sed [^;]*", first.log())[0], shell=True, check=True, cwd=first.directory)
-    first.start().call("SET", "d", 1)
-    equal(first.terminate(), 0)
-    equal(keys(first.start()), ["a", "b", "c", "d"])
 
 
 def test_files_are_written_on_a_network_share(options):
@@ -315,30 +384,3 @@ def test_a_replica_without_persistence_needs_no_writable_directory(options):
     volume.remount("ro")
     replica = Server(options.server, dir=volume.path, replicaof=[primary.host, primary.port]).start()
     eventually(lambda: keys(replica) == ["k"], 30, "the replica has the key")
-
-
-@BOTH_KINDS
-def test_a_replica_keeps_its_files_when_its_primary_returns_empty(options, files):
-    primary = Server(options.server, repl_diskless_sync_delay=0, **AOF).start()
-    replica = Server(options.server, replicaof=[primary.host, primary.port], **files).start()
-
-    def follows(*expected):
-        eventually(lambda: replica.info()["master_link_status"] == "up" and keys(replica) == list(expected), 30, "the replica follows")
-        eventually(lambda: replica.info()["aof_rewrite_in_progress"] == "0", 30, "the replica's AOF is complete")
-
-    follows()
-    primary.call("SET", "a", 1)
-    follows("a")
-    primary.kill()
-    primary.start().call("SET", "b", 1)
-    follows("a", "b")
-    equal(aside(replica.directory), [], "after a restart with the data")
-    primary.call("SET", "c", 1)
-    follows("a", "b", "c")
-    primary.kill()
-    shutil.rmtree(primary.path("appendonlydir"))
-    primary.start()
-    follows()
-    eventually(lambda: "last files are kept in aside-" in replica.log(), 30, "the warning")
-    (kept,) = aside(replica.directory)
-    equal(keys_in(options.server, kept, **files), ["a", "b", "c"])

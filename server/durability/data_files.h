@@ -1,0 +1,94 @@
+// The file system of a server. It keeps the record by which the next start chooses its files (data_record.h), and it
+// never replaces an RDB file or an AOF that this server has not read without keeping it.
+//
+// The record is the file .DBFILENAME.runs. One server at a time locks and writes it, and that server also writes the
+// crash log. Another one gets the lock with its first save after the holder has ended.
+//
+// Only the dir and the dbfilename of the start have a record. Any thread may call these functions. They block, so a
+// running loop leaves them to the disk thread, which also keeps them in order with the changes of the files.
+#pragma once
+
+#include <cstdint>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "persistence/aof/aof_log.h"
+#include "persistence/files/posix_file_system.h"
+#include "protocol/error.h"
+#include "server/config/config.h"
+#include "server/durability/data_record.h"
+#include "server/durability/locked_file.h"
+
+namespace tessera {
+
+// When the file or its attributes last changed, by the clock of its volume. 0 if it is missing.
+int64_t ChangeTimeNs(const std::string& path);
+
+class DataFiles final : public persistence::PosixFileSystem {
+ public:
+  // ---- start and stop
+  // Chooses the names of the files (node_file_names.h). The process must be in dir. An error must stop the start.
+  Error Prepare(config::Config& config);
+  const std::string& rdb_path() const { return rdb_path_; }  // absolute
+  // Whether dir and dbfilename are those of the start. It does not block.
+  bool IsHome(const config::Config& config) const { return config.dir == dir_ && config.dbfilename == dbfilename_; }
+  FoundFiles Find();
+  struct Loaded {
+    bool rdb = false, aof = false;
+    bool continues_aof = false;
+  };
+  void BeginRun(const FoundFiles& found, Loaded loaded, int64_t unix_s);
+  void EndRun();
+  void DirectoryReplaced();
+
+  // ---- the RDB file
+  struct State {
+    bool has_lock = false, is_lock_taken = false;
+    std::string rdb_id;       // empty if there is no file
+    bool is_own_rdb = false;  // this server has loaded, saved or sent it, or has found none
+  };
+  // Without `waits`, there is no result while another thread is in this object.
+  std::optional<State> Look(bool waits);
+  // A snapshot for dbfilename begins. `replaces_aof`: no AOF is being written.
+  void BeginSnapshot(bool replaces_aof);
+  void NoteSentSnapshot(std::string id);
+
+  // ---- the AOF
+  // Its lock tells a replica that another server writes it (aof_sharing.h).
+  enum class AofLock : uint8_t { kKeep, kTest, kTake, kRelease };
+  // Returns whether no other server has the lock.
+  bool ChangeAofLock(AofLock change);
+  void SetAppendOnly(bool on);
+  // The AOF does not hold this server's data any more.
+  void ForgetAof();
+  // Call it before a new AOF replaces the one that is there.
+  void KeepUnreadAof();
+
+  persistence::Status Rename(const std::string& from, const std::string& to) override;
+
+ private:
+  const RdbFile& PresentRdb();
+  bool IsOwn(const RdbFile& rdb) const;
+  bool IsAtHome() const;
+  std::string DigestOfAof(int64_t* changed_ns = nullptr);
+  void KeepUnreadRdb();
+  persistence::Status ReplaceRdb(const std::string& from);
+  void WriteRecord();
+
+  std::string dir_, dbfilename_, rdb_path_, working_directory_;
+  persistence::AofPaths aof_;
+
+  std::mutex mutex_;  // for all that follows
+  LockedFile record_file_, aof_lock_;
+  DataRecord record_;
+  bool is_running_ = false;
+  RdbFile present_rdb_;    // at the last look
+  std::string found_rdb_;  // the ID of the file at the start
+  std::string read_aof_;   // the digest of an AOF whose data this server has
+  bool has_written_aof_ = false, appends_ = false;
+  bool has_new_base_ = false;  // which the next manifest puts in force
+  bool snapshot_replaces_aof_ = false;
+};
+
+}  // namespace tessera
