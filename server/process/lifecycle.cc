@@ -109,6 +109,8 @@ Error Lifecycle::RequestShutdown(const ShutdownOptions& options, CommandContext*
 void Lifecycle::OnSignal(const ShutdownOptions& options) {
   if (!pending_signal_ && !shutting_down()) requested_ms_ = loop_.now().mono_ms();
   pending_signal_ = options;
+  if (services_.scripts.running().active())
+    log::Notice("A script is running. If it has written, the shutdown waits until it ends");
   loop_.Post([this] { ObeySignal(); });
 }
 
@@ -122,23 +124,9 @@ void Lifecycle::OnScriptRunning() {
   RunningScript& script = services_.scripts.running();
   const int64_t waited_ms = loop_.now().mono_ms() - requested_ms_;
   if (std::min(waited_ms, script.figures().duration_ms) < kScriptGraceMs) return;
-  // This works if the script has not written. The shutdown then takes its usual course.
-  if (script.Kill(script.figures().purpose).empty()) return;
-  if ((pending_signal_ && pending_signal_->now) || waited_ms >= services_.config.shutdown_timeout * 1000)
-    ExitDuringScript();
-}
-
-// The dataset has a part of the script's writes, so it must reach neither the files nor a replica.
-void Lifecycle::ExitDuringScript() {
-  ShutdownOptions options = std::exchange(pending_signal_, std::nullopt).value_or(options_);
-  options.save = ShutdownOptions::Save::kNoSave;
-  options.now = true;
-  options.failover = false;
-  log::Warning("The script {} has written and does not end. Shutting down without its writes{}",
-               services_.scripts.running().figures().name,
-               services_.config.appendonly ? "" : ", and without saving the changes since the last snapshot");
-  static_cast<void>(RequestShutdown(options, nullptr));
-  if (loop_.stopped()) services_.unit.Abandon();
+  // A script that has written runs to its end, as in Redis. Until then the dataset cannot be saved, because it holds a
+  // part of the script's writes.
+  static_cast<void>(script.Kill(script.figures().purpose));
 }
 
 void Lifecycle::Begin(const ShutdownOptions& options) {

@@ -9,7 +9,7 @@
 //   leave       with listed voters: the node runs until the others have a majority without it (departure.h)
 //   finish      the append-only file is written and synced, then the dataset saved as configured; the loop stops
 //
-// A signal that comes during a script waits for the script's end, for a bounded time (OnScriptRunning).
+// A signal that comes during a script waits for the script's end (OnScriptRunning).
 //
 // A request that comes while an earlier one waits joins it: both end together, and ABORT or a failure cancels both.
 #pragma once
@@ -46,7 +46,7 @@ class Lifecycle {
   Error RequestShutdown(const ShutdownOptions& options, CommandContext* client);
   // May be called during a command. The shutdown begins after it.
   void OnSignal(const ShutdownOptions& options);
-  // Called often while a script runs. Ends a script that holds up a shutdown for too long.
+  // Called often while a script runs. Kills a script that holds up a shutdown, unless it has written.
   void OnScriptRunning();
   // SHUTDOWN ABORT; false when none is under way.
   bool Abort();
@@ -61,7 +61,6 @@ class Lifecycle {
  private:
   enum class Stage : uint8_t { kServing, kMovingKeys, kHandingOver, kRedirecting, kWaiting, kLeaving };
   void ObeySignal();
-  void ExitDuringScript();
   void Begin(const ShutdownOptions& options);
   void Join(const ShutdownOptions& options, bool by_signal);
   // Keys that MIGRATE has sent are still to be deleted here. False = none are.

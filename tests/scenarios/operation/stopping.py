@@ -1,4 +1,4 @@
-"""A signal ends the server in bounded time, also during a script and on a replica whose disk is full."""
+"""A signal ends the server without a loss, also during a script and on a replica whose disk is full."""
 
 import signal
 
@@ -6,7 +6,7 @@ import pytest
 
 from support.group import Group
 from support.process import Server
-from support.scenario import contains, equal
+from support.scenario import equal
 from support.volume import Volume
 from support.wait import eventually
 
@@ -27,6 +27,11 @@ def busy_server(options, **settings):
     return server
 
 
+def send_sigterm(server):
+    server.signal(signal.SIGTERM)
+    eventually(lambda: "the shutdown waits until it ends" in server.log(), 10, "the signal is logged")
+
+
 @pytest.mark.extended
 def test_a_script_that_has_written_is_left_out_of_the_files_and_the_replicas(options):
     library = "#!lua name=lib\nredis.register_function('spin', function() " + HALF_DONE + " end)"
@@ -39,33 +44,43 @@ def test_a_script_that_has_written_is_left_out_of_the_files_and_the_replicas(opt
         replica = Server(options.server, replicaof=[server.host, server.port]).start()
         eventually(lambda: replica.info("replication")["master_link_status"] == "up")
         with start_script(server, *commands):
-            equal(server.terminate(20), 0)
-        contains(server.log(), "Received SIGTERM")
+            send_sigterm(server)
+            with server.client() as client:
+                client.send("SHUTDOWN", "NOSAVE")
+                equal(server.wait(20), 0)
         equal(replica.call("KEYS", "*"), [b"before"])
         equal(server.start().call("KEYS", "*"), [b"before"])
         server.kill()
         assert b"half" not in server.start(appendonly="no").call("KEYS", "*")
 
 
-def test_a_second_signal_does_not_wait_for_the_script(options):
-    for second, exit_code in ((signal.SIGTERM, 0), (signal.SIGINT, 1)):
-        server = busy_server(options, appendonly="yes", shutdown_timeout=600)
-        with start_script(server, ("EVAL", HALF_DONE, 0)):
+def test_a_second_sigint_does_not_wait_for_the_script(options):
+    server = busy_server(options, appendonly="yes")
+    with start_script(server, ("EVAL", HALF_DONE, 0)):
+        send_sigterm(server)
+        server.signal(signal.SIGINT)
+        equal(server.wait(20), 1)
+    equal(server.start().call("KEYS", "*"), [b"before"])
+
+
+@pytest.mark.parametrize("twice", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_a_script_that_has_written_outlasts_the_shutdown_timeout_and_all_is_saved(options, twice):
+    script = "redis.call('set', 'first', 1) local t = os.clock() while os.clock() - t < 1.3 do end redis.call('set', 'last', 1)"
+    server = busy_server(options, save="3600 1", shutdown_timeout=0)
+    with start_script(server, ("EVAL", script, 0)):
+        send_sigterm(server)
+        if twice:
             server.signal(signal.SIGTERM)
-            eventually(lambda: "Received SIGTERM" in server.log(), 10, "the signal is logged")
-            server.signal(second)
-            equal(server.wait(20), exit_code)
-        equal(server.start().call("KEYS", "*"), [b"before"])
+        equal(server.wait(60), 0)
+    equal(set(server.start().call("KEYS", "*")), {b"before", b"first", b"last"})
 
 
 @pytest.mark.extended
-def test_a_script_that_only_reads_or_ends_in_time_costs_no_data(options):
-    ends = "redis.call('set', 'first', 1) local n = 0 for i = 1, 5e7 do n = n + i end redis.call('set', 'last', 1)"
-    for script, keys in (("while true do end", {b"before"}), (ends, {b"before", b"first", b"last"})):
-        server = busy_server(options, save="3600 1", shutdown_timeout=600)
-        with start_script(server, ("EVAL", script, 0)):
-            equal(server.terminate(60), 0)
-        equal(set(server.start().call("KEYS", "*")), keys)
+def test_a_script_that_only_reads_is_killed(options):
+    server = busy_server(options, save="3600 1", shutdown_timeout=600)
+    with start_script(server, ("EVAL", "while true do end", 0)):
+        equal(server.terminate(60), 0)
+    equal(server.start().call("KEYS", "*"), [b"before"])
 
 
 def fill_disk(volume, primary, replica):
