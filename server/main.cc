@@ -173,6 +173,7 @@ int main(int argc, char** argv) {
     fmt::print(stderr, "Cannot change to the directory of option 'dir', {}: {}\n", config.dir, std::strerror(errno));
     return 1;
   }
+  if (!tessera::config::CheckDataDirectory(config, environment.in_image())) return 1;
   if (std::string error = tessera::log::Open(config.logfile, static_cast<tessera::log::Level>(config.loglevel));
       !error.empty()) {
     fmt::print(stderr, "Cannot open the log file: {}\n", error);

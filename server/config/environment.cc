@@ -339,10 +339,8 @@ std::vector<std::string> Environment::Notices(const Config& config) const {
 
 std::vector<std::string> Environment::Warnings(const Config& config, bool open) const {
   std::vector<std::string> lines = effects_.warnings;
-  if (::access((config.dir + "/run.secret").c_str(), F_OK) == 0) {
-    lines.push_back(fmt::format("{} holds the data of a cluster, which this server does not load. Start it with '{}'",
-                                config.dir, in_image_ ? "cluster" : "tessera-cluster run"));
-  }
+  if (std::string notice = ClusterDataNotice(config.dir, in_image_); !notice.empty())
+    lines.push_back(std::move(notice));
   if (!in_image_) return lines;
   for (std::string& line : UnknownCommandWarnings(effects_.disabled_commands, config)) lines.push_back(std::move(line));
   std::vector<std::string> files = files_read_;

@@ -142,6 +142,27 @@ bool HoldsData(const fs::path& directory) {
          HasEntry(directory, [](const fs::path& path) { return path.filename() == "nodes.conf" || IsRdbFile(path); });
 }
 
+std::string ClusterDataNotice(const fs::path& directory, bool in_image) {
+  std::error_code error;
+  const auto is_node = [&error](const fs::path& path) {
+    return path.filename().native().starts_with("node-") && fs::is_directory(path, error);
+  };
+  if (!fs::exists(directory / "run.secret", error) || !HasEntry(directory, is_node)) return {};
+  return fmt::format("{} holds the data of a cluster, which a single server does not load. Start the cluster with {}",
+                     directory.string(),
+                     in_image ? "the container command 'cluster'"
+                              : fmt::format("'tessera-cluster run --data {}'", directory.string()));
+}
+
+bool CheckDataDirectory(const Config& config, bool in_image) {
+  const std::string notice = ClusterDataNotice(config.dir, in_image);
+  std::error_code error;
+  if (notice.empty() || HoldsData(config.dir) || fs::exists(fs::path(config.dir) / config.cluster_config_file, error))
+    return true;
+  fmt::print(stderr, "{}, or give this server another directory\n", notice);
+  return false;
+}
+
 fs::path DataDirectoryOfOtherImage(std::span<const Volume> volumes, bool prefer_valkey) {
   fs::path chosen;
   for (const DataPath& candidate : kDataPaths) {

@@ -33,6 +33,11 @@ bool HoldsAof(const std::filesystem::path& directory);
 // Whether it has an append-only file, an RDB file or nodes.conf.
 bool HoldsData(const std::filesystem::path& directory);
 
+// If `tessera-cluster run` keeps its nodes in the directory, returns a text that says so and how to start them.
+std::string ClusterDataNotice(const std::filesystem::path& directory, bool in_image);
+// Prints the reason and returns false if config.dir holds such nodes, and no data of a single server.
+bool CheckDataDirectory(const Config& config, bool in_image);
+
 // The data directory of another image, if a volume is mounted for it. One that holds data is preferred. The directory
 // may not exist yet. Empty if there is none.
 std::filesystem::path DataDirectoryOfOtherImage(std::span<const Volume> volumes, bool prefer_valkey);

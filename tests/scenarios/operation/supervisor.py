@@ -7,6 +7,8 @@ import os
 import re
 import shutil
 import signal
+import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -26,6 +28,31 @@ from support.writer import Writer
 
 def maxmemory_of(cluster, node):
     return int(cluster.connect(node).info("memory")["maxmemory"])
+
+
+def test_a_single_server_refuses_the_directory_of_a_cluster(options):
+    cluster = Supervisor(options).start("--shards", 1)
+    cluster.wait_for_shape(1)
+    cluster.stop()
+    before = sorted(cluster.directory.iterdir())
+    refused = subprocess.run([options.server, "--port", str(cluster.port)], cwd=cluster.directory, capture_output=True, timeout=60)
+    equal(refused.returncode, 1)
+    contains(refused.stderr.decode(), f"Start the cluster with 'tessera-cluster run --data {cluster.directory}'")
+    equal(sorted(cluster.directory.iterdir()), before)
+
+    # Earlier releases started there, so the directory may hold a single server's data too.
+    for settings in ({"save": "3600 1", "dbfilename": "own"}, {"appendonly": "yes"}):
+        single = Server(options.server, **settings).start()
+        single.call("SET", "own", 1)
+        single.terminate()
+        shutil.copytree(cluster.directory, single.directory, dirs_exist_ok=True)
+        equal(single.start().call("GET", "own"), b"1")
+        contains(single.log(), "holds the data of a cluster")
+
+    for name, create in (("run.secret", Path.touch), ("node-1", Path.mkdir)):
+        other = Server(options.server)
+        create(Path(other.path(name)))
+        other.start()
 
 
 def test_nodes_share_the_port_and_are_restarted(options):
