@@ -40,6 +40,15 @@ inline size_t QuickHeader(const char* p, const char* end, int64_t& value) {
   return static_cast<size_t>(p - start) + 2;
 }
 
+// An AOF has these lines between its commands. They are skipped, so that `redis-cli --pipe` can replay the file. Any
+// other line that begins with '#' is an unknown command, as in Redis.
+bool IsAofAnnotation(std::string_view line) {
+  constexpr std::string_view kMarks[] = {"#SUM:", "#OFFSET:", "#HISTORY:", "#FOLLOWS:", "#SNAPSHOT:", "#TS:"};
+  if (!line.starts_with('#')) return false;
+  return line == "#STREAM" ||
+         std::ranges::any_of(kMarks, [line](std::string_view mark) { return line.starts_with(mark); });
+}
+
 }  // namespace
 
 void RequestParser::Reset() {
@@ -198,6 +207,7 @@ ParseResult RequestParser::ParseArray(std::string_view buffer, std::vector<std::
   }
   std::string_view line = buffer.substr(0, lf);
   if (!line.empty() && line.back() == '\r') line.remove_suffix(1);
+  if (IsAofAnnotation(line)) line = {};
   argv.clear();
   const bool balanced = SplitArgs(line, scratch_, argv);
   scanned_ = needed_hint_ = 0;

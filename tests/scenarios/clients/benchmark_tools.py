@@ -5,18 +5,22 @@ import re
 import select
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
 from support.cluster import Cluster
 from support.process import Server, run
+from support.proxy_port import ProxiedShards, connect
 from support.resp import encode
 from support.scenario import Skip, contains, equal, version_of
 
 
 def until_written(arguments, pattern, limit_s=60):
     """What a tool that does not end by itself has written until the pattern is in it; the tool is ended then."""
-    process = subprocess.Popen(["stdbuf", "-oL", *map(str, arguments)], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    process = subprocess.Popen(
+        ["stdbuf", "-oL", *map(str, arguments)], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+    )
     text, end = "", time.monotonic() + limit_s
     try:
         while not re.search(pattern, text, re.M):
@@ -126,6 +130,25 @@ def test_redis_cli_modes(options):
     contains(run(["redis-cli", "-p", port, "info", "server"]), "redis_version:7.")
     output = run(["redis-cli", "-p", port], input="multi\nset a 1\nget a\nexec\nselect 2\ndbsize\n")
     equal(output.split(), ["OK", "QUEUED", "QUEUED", "OK", "1", "OK", "0"])
+
+
+def test_redis_cli_pipe_replays_an_aof(options):
+    source = Server(options.server, appendonly="yes", aof_timestamp_enabled="yes", aof_use_rdb_preamble="no").start()
+    keys = [f"key:{number}" for number in range(50)]
+    for key in keys:
+        source.client().pipeline([("INCR", key), ("MULTI",), ("INCR", key), ("INCR", "total"), ("EXEC",)])
+    source.terminate()
+    aof = b"".join(path.read_bytes() for path in sorted(Path(source.path("appendonlydir")).glob("*.aof"))).decode()
+    contains(aof, "#SUM:")
+    single, cluster = Server(options.server).start(), ProxiedShards(options.server)
+    for port, client in ((single.port, single.client()), (cluster.source.options["proxy-port"], connect(cluster.source))):
+        contains(run(["redis-cli", "-p", port, "--pipe"], input=aof), "errors: 0")
+        equal(client("MGET", "total", *keys), [b"50", *[b"2"] * 50])
+        client.send_raw(b"#OFFSET:1\r\n#HISTORY:\r\n#STREAM\r\n#FOLLOWS:0\r\n#SNAPSHOT:it's\r\n#TS:1\r\nPING\r\n")
+        equal(client.read(), b"PONG")
+        for line in (b"# note", b"#SUM", b"#STREAMS", b"*1\r\n$5\r\n#TS:1"):
+            client.send_raw(line + b"\r\n")
+            contains(client.read().decode(), "ERR unknown command")
 
 
 def test_redis_cli_pipe_and_rdb(options):
