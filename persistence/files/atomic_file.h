@@ -17,9 +17,14 @@ namespace tessera::persistence {
 Status ReplaceFile(FileSystem& file_system, const std::string& path, std::string_view contents,
                    OpenMode mode = OpenMode::kCreate, const std::function<void()>& progress = nullptr);
 
-// For small contents that must not need new room on a full disk: those before the last ones stay as `path` + ".spare",
-// and the next are written over them. Line feeds fill the file up, so that it keeps its room.
+// For small contents that must be saved on a full disk too. The previous file stays as `path` + ".spare", and the next
+// call overwrites it. Both files have disk space reserved for growth. Where that fails, line feeds at the end hold it.
 Status ReplaceFileInItsRoom(FileSystem& file_system, const std::string& path, std::string contents);
+
+// Call this with the result of replacing a text file. If the file can only be changed in place, this overwrites it,
+// which is not atomic. Otherwise it returns `replaced`.
+Status OverwriteIfNotReplaceable(Status replaced, FileSystem& file_system, const std::string& path,
+                                 const std::string& text);
 
 // For contents written in pieces (RDB). Without Commit the destructor removes the temporary file.
 class AtomicFile {

@@ -4,6 +4,8 @@
 
 namespace tessera::persistence {
 
+Status File::Reserve(uint64_t /*bytes*/) { return Status::FromErrno(EOPNOTSUPP, "reserve space for", "a file"); }
+
 Status File::Append(std::string_view bytes) {
   while (!bytes.empty()) {
     Result<size_t> written = Write(bytes);

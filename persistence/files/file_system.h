@@ -39,6 +39,9 @@ class File {
   virtual Status Sync() = 0;
   virtual Result<uint64_t> Size() = 0;
   virtual Status Truncate(uint64_t size) = 0;
+  // Allocates disk space for the first `bytes` without changing the size. Truncate releases it. Code EOPNOTSUPP where a
+  // file system cannot do that.
+  virtual Status Reserve(uint64_t bytes);
   // False once it was removed from its directory.
   virtual Result<bool> HasName() = 0;
 

@@ -90,6 +90,13 @@ class PosixFile final : public File {
     return {};
   }
 
+  Status Reserve(uint64_t bytes) override {
+    while (fallocate(descriptor_.get(), FALLOC_FL_KEEP_SIZE, 0, static_cast<off_t>(bytes)) != 0) {
+      if (errno != EINTR) return Status::FromErrno(errno, "reserve space for", path_);
+    }
+    return {};
+  }
+
  private:
   Descriptor descriptor_;
   std::string path_;

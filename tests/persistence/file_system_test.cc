@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include <cerrno>
 #include <filesystem>
@@ -191,15 +192,18 @@ TEST(ReplaceFileInItsRoom, LeavesOldOrNewContentsWhateverFails) {
   }
 }
 
-TEST(ReplaceFileInItsRoom, KeepsItsSize) {
+TEST(ReplaceFileInItsRoom, KeepsItsDiskSpace) {
   PosixFileSystem files;
   char directory[] = "/tmp/room.XXXXXX";
   ASSERT_NE(mkdtemp(directory), nullptr);
   const std::string path = JoinPath(directory, "f");
   for (const std::string& text : {std::string("1"), std::string(8000, '2'), std::string("3"), std::string("4")}) {
     ASSERT_TRUE(ReplaceFileInItsRoom(files, path, text).ok());
-    EXPECT_TRUE(ReadFile(files, path)->starts_with(text + "\n"));
-    EXPECT_EQ(*files.FileSize(path), 16384u);
+    const std::string stored = *ReadFile(files, path);
+    EXPECT_EQ(stored.substr(0, stored.find('\n')), text);
+    struct stat info{};
+    ASSERT_EQ(stat(path.c_str(), &info), 0);
+    EXPECT_GE(std::max<int64_t>(info.st_blocks * 512, info.st_size), 16384);
   }
   EXPECT_EQ(*files.List(directory), (std::vector<std::string>{"f", "f.spare"}));
   std::filesystem::remove_all(directory);
