@@ -94,6 +94,7 @@ class Loader {
       const std::string_view line = NextLine(text);
       place_.line = line_number;
       was_rewritten_ |= line == kRewriteSignature;
+      place_.below_signature |= line == kRewriteSignature;
       if (line.empty() || line[0] == '#') continue;
       std::optional<LoadFault> nested;
       std::string reason = LoadLine(source, line, nested);
@@ -103,8 +104,6 @@ class Loader {
         reason = nested->reason;
       }
       if (!reason.empty()) return LoadFault{source, line_number, std::string(line), reason.append(LineHint(line))};
-      if (user_places_.size() < config_.users.size())
-        user_places_.push_back({source, line_number, std::string(line), {}});
     }
     return std::nullopt;
   }
@@ -135,17 +134,30 @@ class Loader {
     if (config_.target_sync_replicas != 0 && !config_.has_bus())
       return "target-sync-replicas needs a cluster or a failover group";
     if (config_.cluster_enabled) ChooseClusterDatabases();
-    if (!config_.aclfile.empty() && !config_.users.empty())
+    if (!config_.aclfile.empty() && !users_.empty())
       return "users are defined both by an ACL file (aclfile) and by 'user' lines: use only one of the two";
     if (module_option_)
       return "Module Configuration detected without loadmodule directive or no ApplyConfig call: aborting";
     return {};
   }
 
-  std::optional<LoadFault> CheckUsers() {
-    for (size_t i = 0; i < config_.users.size() && hooks_.refuse_user; ++i) {
-      user_places_[i].reason = hooks_.refuse_user(config_, config_.users[i]);
-      if (!user_places_[i].reason.empty()) return user_places_[i];
+  std::optional<LoadFault> ChooseUsers() {
+    for (const auto& [user, origin, place] : users_) {
+      const bool is_deleted =
+          origin == Origin::kRewritten && user.rules.size() == 1 && user.rules[0] == kDeletedUserRule;
+      if (is_deleted) continue;
+      if (std::string reason = hooks_.refuse_user ? hooks_.refuse_user(config_, user) : ""; !reason.empty())
+        return LoadFault{place.file, place.line, place.text, std::move(reason)};
+      const auto overrides = [&name = user.name](const UserDefinition& other) {
+        return other.origin == Origin::kRewritten && other.user.name == name;
+      };
+      if (origin == Origin::kExternal) options_.NoteExternalUser(user);
+      if (origin == Origin::kExternal && std::ranges::any_of(users_, overrides)) {
+        Warn(fmt::format("{}: the user '{}' is ignored, because CONFIG REWRITE has saved that user in {}", place.file,
+                         user.name, options_.config_file()));
+      } else {
+        config_.users.push_back(user);
+      }
     }
     return std::nullopt;
   }
@@ -155,6 +167,18 @@ class Loader {
     std::string source;
     int text = 0;  // counts the files and other sources, so that it differs if a file is included twice
     int line = 0;
+    bool below_signature = false;
+  };
+
+  enum class Origin : uint8_t {
+    kFile,       // the configuration file, above the signature of CONFIG REWRITE
+    kRewritten,  // the configuration file, below that signature
+    kExternal,   // any other source, which CONFIG REWRITE cannot edit
+  };
+  struct UserDefinition {
+    UserLine user;
+    Origin origin;
+    LoadFault place;
   };
 
   void Warn(std::string warning) const {
@@ -202,7 +226,7 @@ class Loader {
     }
     if (EqualsIgnoreCase(name, "rename-command") && values.size() == 2)
       return noted("rename-command", RenameCommand(values[0], values[1]));
-    if (EqualsIgnoreCase(name, "user") && values.size() >= 1) return noted("user", AddUser(values));
+    if (EqualsIgnoreCase(name, "user") && values.size() >= 1) return noted("user", AddUser(values, line));
     if (EqualsIgnoreCase(name, "loadmodule") && values.size() >= 1) return LoadModule(values);
     if (name.find('.') != std::string_view::npos) {
       if (values.size() != 1) return "Module config specified without value";
@@ -241,13 +265,21 @@ class Loader {
     return {};
   }
 
-  std::string AddUser(Words words) {
-    const auto same = [&words](const UserLine& user) { return user.name == words[0]; };
-    if (std::any_of(config_.users.begin(), config_.users.end(), same))
+  // A user is defined once, except that a rewritten line overrides an external one.
+  std::string AddUser(Words words, std::string_view line) {
+    Origin origin = place_.below_signature ? Origin::kRewritten : Origin::kFile;
+    if (place_.source != options_.config_file()) origin = Origin::kExternal;
+    const auto conflicts = [&](const UserDefinition& other) {
+      return other.user.name == words[0] &&
+             (other.origin == origin || other.origin == Origin::kFile || origin == Origin::kFile);
+    };
+    if (std::ranges::any_of(users_, conflicts))
       return fmt::format(
           "Error in user declaration '{}': Duplicate user found. A user can only be defined once in config files",
           words[0]);
-    config_.users.push_back({std::string(words[0]), {words.begin() + 1, words.end()}});
+    users_.push_back({{std::string(words[0]), {words.begin() + 1, words.end()}},
+                      origin,
+                      {place_.source, place_.line, std::string(line), {}}});
     return {};
   }
 
@@ -363,7 +395,7 @@ class Loader {
   bool save_seen_ = false;
   bool was_rewritten_ = false;
   bool skip_missing_commands_ = false;
-  std::vector<LoadFault> user_places_;  // of config_.users
+  std::vector<UserDefinition> users_;
   bool module_option_ = false;
 };
 
@@ -444,7 +476,7 @@ std::optional<LoadFault> LoadConfig(Options& options, const CommandLine& command
   if (std::string reason = loader.Check(); !reason.empty()) {
     return LoadFault{options.config_file(), 0, {}, std::move(reason)};
   }
-  return loader.CheckUsers();
+  return loader.ChooseUsers();
 }
 
 }  // namespace tessera::config

@@ -75,24 +75,10 @@ persistence::Status ReplaceConfigFile(const std::string& path, std::string_view 
   return file->Commit(progress);
 }
 
-// Line feeds cover the rest of the old text, so that the file is valid before it is truncated.
-persistence::Status OverwriteConfigFile(const std::string& path, const std::string& text) {
-  const auto file = persistence::PosixFileSystem().Open(path, persistence::OpenMode::kOverwrite);
-  const auto old_size = file.ok() ? (*file)->Size() : file.status();
-  if (!old_size.ok()) return old_size.status();
-  const std::string padded = text + std::string(*old_size - std::min<uint64_t>(*old_size, text.size()), '\n');
-  if (auto status = (*file)->Append(padded); !status.ok()) return status;
-  if (auto status = (*file)->Truncate(text.size()); !status.ok()) return status;
-  return (*file)->Sync();
-}
-
 // Returns errno.
 int WriteConfigFile(const std::string& path, const std::string& text, const std::function<void()>& progress) {
-  const int error = ReplaceConfigFile(path, text, progress).code();
-  // A file that is mounted into a container cannot be replaced, and its directory is often not writable.
-  const bool must_stay = error == EBUSY || error == EACCES || error == EPERM || error == EROFS;
-  if (!must_stay || ::access(path.c_str(), F_OK) != 0) return error;
-  return OverwriteConfigFile(path, text).code();
+  persistence::PosixFileSystem files;
+  return OverwriteIfNotReplaceable(ReplaceConfigFile(path, text, progress), files, path, text).code();
 }
 
 }  // namespace
@@ -101,7 +87,9 @@ std::string RewrittenText(const Config& config, std::string_view old_text, bool 
                           std::span<const Option> definitions) {
   std::vector<std::string> lines;
   std::map<const Option*, std::deque<size_t>> places;  // lines of each option that are not yet used again
-  std::deque<size_t> users;                            // the same of `user` lines
+  // The same for each user. A user never takes another's line: only below the signature can it override an included
+  // file.
+  std::map<std::string, std::deque<size_t>> users;
   bool has_signature = false;
 
   if (old_text.starts_with(kByteOrderMark)) old_text.remove_prefix(kByteOrderMark.size());
@@ -116,8 +104,8 @@ std::string RewrittenText(const Config& config, std::string_view old_text, bool 
     const Option* option = words && !words->empty() ? FindOption((*words)[0], definitions) : nullptr;
     if (option != nullptr) {
       places[option].push_back(lines.size() - 1);
-    } else if (words && !words->empty() && protocol::LowerAscii((*words)[0]) == "user") {
-      users.push_back(lines.size() - 1);
+    } else if (words && words->size() > 1 && protocol::LowerAscii((*words)[0]) == "user") {
+      users[(*words)[1]].push_back(lines.size() - 1);
     } else if (!words || words->empty() ||
                (std::find(std::begin(kKeptDirectives), std::end(kKeptDirectives), protocol::LowerAscii((*words)[0])) ==
                     std::end(kKeptDirectives) &&
@@ -145,8 +133,9 @@ std::string RewrittenText(const Config& config, std::string_view old_text, bool 
     for (const SpecialKind::Line& line : OptionLines(config, defaults, option)) put(free_places, line);
     for (const size_t place : free_places) lines[place].clear();
   }
-  for (const UserLine& user : config.users) put(users, {UserText(user), true});
-  for (const size_t place : users) lines[place].clear();
+  for (const UserLine& user : config.users) put(users[user.name], {UserText(user), true});
+  for (const auto& [name, free_places] : users)
+    for (const size_t place : free_places) lines[place].clear();
 
   std::string text;
   bool was_empty = false;

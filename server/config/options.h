@@ -87,6 +87,10 @@ class Options {
   void NoteBuiltInModule(std::string line) { built_in_modules_.push_back(std::move(line)); }
   const std::vector<std::string>& built_in_modules() const { return built_in_modules_; }
 
+  // The `user` lines from outside the configuration file: from included files or the command line, for example.
+  void NoteExternalUser(UserLine user) { external_users_.push_back(std::move(user)); }
+  const std::vector<UserLine>& external_users() const { return external_users_; }
+
   DebugSwitches debug;
 
  private:
@@ -103,6 +107,7 @@ class Options {
   std::function<void(std::string_view)> observer_;
   std::string config_file_;
   std::vector<std::string> invalid_, built_in_modules_;
+  std::vector<UserLine> external_users_;
   std::vector<Subscription> subscriptions_;
 };
 

@@ -4,12 +4,15 @@
 #include <unistd.h>
 
 #include <iterator>
+#include <map>
+#include <optional>
 #include <sstream>
 #include <string_view>
 #include <vector>
 
 #include "persistence/files/atomic_file.h"
 #include "server/acl/users.h"
+#include "server/config/config_file.h"
 #include "server/config/options.h"
 #include "server/config/supervision.h"
 #include "server/records/log.h"
@@ -60,6 +63,7 @@ FileWorker::Job UserFile::PrepareSave() const {
     auto file = persistence::AtomicFile::Create(files, path, path + suffix, persistence::OpenMode::kCreateSecret);
     persistence::Status status = file.ok() ? file->Append(text) : file.status();
     if (status.ok()) status = file->Commit(progress);
+    status = OverwriteIfNotReplaceable(status, files, path, text);
     if (status.ok()) return {};
     log::Warning("ACL SAVE failed: {}", status.text());
     return "ERR There was an error trying to save the ACLs: " + status.text();
@@ -70,9 +74,17 @@ void UserFile::UpdateConfiguration() {
   config::Config& config = options_.mutable_config();
   config.users.clear();
   if (!config.aclfile.empty()) return;
+  // The users that a start would have without any `user` line in the file. They need no line while they are unchanged.
+  std::map<std::string, std::string> given = {
+      {users_.default_user()->name(), users_.DefaultWith(config.requirepass).Text()}};
+  for (const config::UserLine& line : options_.external_users()) {
+    std::optional<acl::User> user;
+    const std::vector<std::string_view> rules(line.rules.begin(), line.rules.end());
+    given[line.name] = users_.Derive(line.name, nullptr, rules, user).empty() ? user->Text() : "";
+    if (users_.Find(line.name) == nullptr) config.users.push_back({line.name, {std::string(config::kDeletedUserRule)}});
+  }
   for (const auto& [name, user] : users_.all()) {
-    // requirepass alone describes a default user with all permissions and that password.
-    if (user == users_.default_user() && user->Text() == users_.DefaultWith(config.requirepass).Text()) continue;
+    if (const auto same = given.find(name); same != given.end() && same->second == user->Text()) continue;
     std::istringstream rules(user->Text());
     config.users.push_back({name, {std::istream_iterator<std::string>(rules), {}}});
   }

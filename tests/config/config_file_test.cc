@@ -165,7 +165,7 @@ TEST_F(ConfigFile, UserLinesAreCheckedWhenAllOptionsAreKnown) {
 TEST_F(ConfigFile, RewritesUserLinesWhereTheyStood) {
   Config config;
   config.users = {{"ann", {"on", "~a\"b"}}, {"bob", {"off", "(+get", "~x)"}}};
-  const std::string old_text = "user zoe on\ntimeout 0\n";
+  const std::string old_text = "user ann off\ntimeout 0\nuser zoe on\n";
   const std::string text = RewrittenText(config, old_text);
   EXPECT_TRUE(text.starts_with("user ann on \"~a\\\"b\"\ntimeout 0\n")) << text;
   EXPECT_TRUE(text.ends_with("\nuser bob off (+get ~x)\n")) << text;
