@@ -16,6 +16,7 @@
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/dataset_fill.h"
+#include "server/replication/earlier_dataset.h"
 #include "server/replication/replication.h"
 #include "server/store/keyspace.h"
 
@@ -218,9 +219,13 @@ void PrimaryLink::WarnIfTooSmall(int64_t now_ms) {
       fill.bytes >> 20, fill.capacity_bytes >> 20);
 }
 
+void PrimaryLink::CancelSaveOfEarlierDataset() { earlier_dataset_.reset(); }
+
 bool PrimaryLink::Work() {
   if (held_back_ && !awaits_psync_reply()) ReadStream();
-  if (state_ == State::kReceiving && image_ != nullptr) return ReadImage();  // the disk thread may have caught up
+  if (earlier_dataset_ != nullptr && earlier_dataset_->Step(loop_.now().mono_ms())) return true;
+  // The disk thread may have caught up.
+  if (state_ == State::kReceiving && image_ != nullptr) return ReadImage() && state_ != State::kReceiving;
   if (state_ == State::kLoading) return LoadSlice();
   return false;
 }
@@ -292,6 +297,7 @@ void PrimaryLink::GoOnline() {
   assert(stream_.following());  // only the primary's bytes may advance the offset that this replica acknowledges
   state_ = State::kOnline;
   was_online_ = true;
+  earlier_dataset_.reset();  // after a partial resynchronisation the dataset stays
   replication_.deployment().AdoptFromPrimary(deployment_id_);
   last_io_ms_ = loop_.now().mono_ms();
   BeginStream();

@@ -34,6 +34,7 @@
 namespace tessera {
 
 class DiskThread;
+class EarlierDataset;
 class EventLoop;
 class Replication;
 
@@ -94,6 +95,7 @@ class PrimaryLink {
   // Until the next Confirm, acknowledgements repeat the last confirmation. Without one, the primary would take this
   // replica for failed.
   void HoldConfirmation() { holds_confirmation_ = true; }
+  void CancelSaveOfEarlierDataset();
   void Cron();
   // A slice of applying the image, or what came while clients were paused; true while there is more to do.
   bool Work();
@@ -112,7 +114,8 @@ class PrimaryLink {
   bool ReadImageHeader();
   bool ReadImage();
   void BeginLoading();
-  void KeepFilesAside();
+  // Returns true while the dataset must stay, because a copy of it is being saved.
+  bool KeepEarlierDataset();
   void DiscardDataset();
   void SwapDatasets();
   bool LacksMemoryForTwoDatasets() const;
@@ -186,6 +189,8 @@ class PrimaryLink {
   bool awaits_disk_ = false;  // reading is paused until more of the image is written
   std::unique_ptr<ReceivedRdb> image_;
   std::unique_ptr<RdbLoader> loader_;
+  // Outlives the connection, or a primary that disconnects slow replicas could restart the save for ever.
+  std::unique_ptr<EarlierDataset> earlier_dataset_;
 
   // Stream.
   // The primary is a client too: CLIENT LIST shows it, CLIENT KILL TYPE master disconnects it.

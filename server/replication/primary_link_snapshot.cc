@@ -5,7 +5,6 @@
 #include <cassert>
 
 #include "server/config/config.h"
-#include "server/durability/aside_files.h"
 #include "server/durability/durability.h"
 #include "server/durability/left_files.h"
 #include "server/execution/buffer_budget.h"
@@ -14,6 +13,7 @@
 #include "server/records/log.h"
 #include "server/replication/copy/target_state.h"
 #include "server/replication/database_counts.h"
+#include "server/replication/earlier_dataset.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/replication.h"
 #include "server/threads/disk_thread.h"
@@ -82,10 +82,8 @@ bool PrimaryLink::ReadImage() {
 
 void PrimaryLink::BeginLoading() {
   EndStream();
-  // A primary that has lost its data may have accepted some writes since. Clusters and groups have their own guard.
-  if (services_.is_standalone() && new_id_ != replication_.replication_id() &&
-      image_->keys() * 2 < services_.keyspace.size())
-    KeepFilesAside();
+  if (KeepEarlierDataset()) return;  // Work calls this again
+  earlier_dataset_.reset();
   state_ = State::kLoading;
   link_->PauseReading(true);
   link_->ReadInPieces(false);
@@ -98,15 +96,18 @@ void PrimaryLink::BeginLoading() {
   for (bool more = true; more;) more = LoadSlice() && is_small;
 }
 
-void PrimaryLink::KeepFilesAside() {
-  const config::Config& config = services_.config;
-  log::Warning(
-      "The primary has {} keys and another replication history, and this replica has {} keys. The primary may "
-      "have lost its data. This replica follows it",
-      image_->keys(), services_.keyspace.size());
-  if (!config.appendonly && config.save.empty()) return;
-  // The last RDB file may be much older than the dataset. Clients could only get LOADING now anyway.
-  if (!config.appendonly) static_cast<void>(services_.durability.Save());  // it logs a failure
+bool PrimaryLink::KeepEarlierDataset() {
+  // A primary that has lost its data may have accepted some writes since. Clusters and groups have their own guard.
+  if (earlier_dataset_ == nullptr && services_.is_standalone() && new_id_ != replication_.replication_id() &&
+      image_->keys() * 2 < services_.keyspace.size()) {
+    log::Warning(
+        "The primary has {} keys and another replication history, and this replica has {} keys. The primary may "
+        "have lost its data. This replica follows it",
+        image_->keys(), services_.keyspace.size());
+    if (services_.config.appendonly || !services_.config.save.empty())
+      earlier_dataset_ = std::make_unique<EarlierDataset>(disk_, files_, services_, stream_, loop_.now().unix_s());
+  }
+  return earlier_dataset_ != nullptr && earlier_dataset_->is_saving();
 }
 
 void PrimaryLink::DiscardDataset() {

@@ -16,6 +16,7 @@
 #include "server/replication/backlog_file.h"
 #include "server/replication/dataset_fill.h"
 #include "server/replication/migrator.h"
+#include "server/replication/earlier_dataset.h"
 #include "server/replication/primary_link.h"
 #include "server/replication/redirect.h"
 #include "server/replication/replicas.h"
@@ -78,6 +79,12 @@ void Replication::PrepareFullSynchronisation() {
   if (!backlog_ && !is_replica()) SkipOffsets(services_.config.has_bus() && services_.keyspace.size() != 0 ? 1 : 0);
   EnsureBacklog();
   has_past_ = true;
+}
+
+void Replication::AllFlushed() {
+  if (services_.durability.files_left()) return;
+  if (primary_ != nullptr) primary_->CancelSaveOfEarlierDataset();
+  EarlierDataset::Remove(disk_, files_, services_.config);
 }
 
 void Replication::SkipOffsets(int64_t distance) {

@@ -154,6 +154,9 @@ class Replication : public StreamSink {
   // Nobody may continue from here.
   void ForgetPast();
 
+  // FLUSHALL also removes the copy of an earlier dataset (earlier_dataset.h).
+  void AllFlushed();
+
   // Starts a new history that far ahead. No replica may be connected.
   void SkipOffsets(int64_t distance);
 

@@ -17,6 +17,7 @@
 #include "server/records/activity_log.h"
 #include "server/records/stats.h"
 #include "server/replication/copy/target_state.h"
+#include "server/replication/replication.h"
 #include "server/values/types.h"
 
 namespace tessera {
@@ -224,7 +225,10 @@ void FlushAll(CommandContext& ctx) {
   RecordFlush(ctx, "FLUSHALL deleted all keys", keys);
   ctx.keyspace.FlushAll();
   if (copy::TargetState state(ctx.keyspace); state.is_active()) state.Clear();
-  if (ctx.session.kind != SessionKind::kLoader) ctx.services.durability.AllFlushed();
+  if (ctx.session.kind != SessionKind::kLoader) {
+    ctx.services.replication.AllFlushed();
+    ctx.services.durability.AllFlushed();
+  }
   if (!IsReplay(ctx.session) && (answered || !FlushMayWait(ctx))) ctx.services.durability.FinishSavingFlush();
   ctx.PropagateAlways();
   if (!answered) ReplyToFlush(ctx, *when);
