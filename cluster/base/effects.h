@@ -47,6 +47,7 @@ struct SaveState {
 struct DropKeysInSlots {
   SlotSet slots;
   bool expects_no_keys = false;  // the slots were migrated key by key, so a remaining key is lost
+  bool keeps_files = false;      // the keys were loaded at the start, and their owners may not have them
 };
 // Replicate from this node, instead of any other.
 struct FollowPrimary {

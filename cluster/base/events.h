@@ -69,8 +69,8 @@ struct TakeOverRefused {
   std::string reason;
 };
 // The slots that hold keys, once the files are loaded. The core claims those without an owner, and drops the keys of
-// those that it has lost. It marks the rest as importing, for an operator to settle. The event is repeated after
-// BecomePrimary, with `promoted` set. No slot is claimed then.
+// other nodes' slots that it is not importing. The event is repeated after BecomePrimary, with `promoted` set. The core
+// then claims no slot, drops only the slots that its shard has lost, and marks the rest as importing.
 struct SlotsWithKeys {
   SlotSet slots;
   bool promoted = false;

@@ -178,7 +178,7 @@ void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {
   if (IsReplica(me())) return;     // replication decides what a replica holds
   if (options.in_group()) return;  // its keys have no slots
   if (event.promoted) CloseOutdatedMarks();
-  SlotSet claimed, foreign, dropped;
+  SlotSet claimed, foreign, imported, dropped;
   const SlotSet offered = in_sync.transfers().Offered();  // their source still has the keys
   for (size_t s = FirstSlot(slots); s < kSlotCount; s = NextSlot(slots, s)) {
     const Slot slot = static_cast<Slot>(s);
@@ -188,23 +188,31 @@ void Core::Impl::OnSlotsWithKeys(const SlotsWithKeys& event) {
       claimed.set(slot);
     } else if (lost.test(slot) || emptied.test(slot) || offered.test(slot)) {
       dropped.set(slot);
-    } else if (owner[slot]) {
-      importing_from.Open(slot, owner[slot]);
+    } else if (!event.promoted) {
+      // An import would have left its mark in nodes.conf. Merging these keys could undo the owner's writes.
       foreign.set(slot);
+    } else if (owner[slot]) {
+      // The old primary may have been importing the slot. Redis sends its replicas no marks.
+      importing_from.Open(slot, owner[slot]);
+      imported.set(slot);
     }
   }
   if (dropped.any()) {
     Say(Severity::kNotice, "Keys found in {} slots that went to other nodes; dropping them", dropped.count());
     Emit(DropKeysInSlots{dropped});
   }
+  if (foreign.any()) {
+    Say(Severity::kWarning, "Keys found in {} slots that other nodes own; dropping them", foreign.count());
+    Emit(DropKeysInSlots{.slots = foreign, .keeps_files = true});
+  }
   if (claimed.any())
     Say(Severity::kNotice, "Keys found in {} slots that no node owns; claiming these slots", claimed.count());
-  if (foreign.any())
+  if (imported.any())
     Say(Severity::kWarning,
         "Keys found in {} slots that other nodes own; marked as importing. Use redis-cli --cluster fix to settle them",
-        foreign.count());
+        imported.count());
   if (event.promoted) map_changed = true;
-  if (claimed.any() || foreign.any()) {
+  if (claimed.any() || imported.any()) {
     state_check_wanted = map_changed = true;
     WantDurableSave();
   }

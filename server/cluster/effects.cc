@@ -13,6 +13,7 @@
 #include "server/cluster/files/save_waits.h"
 #include "server/cluster/migration/slot_exports.h"
 #include "server/cluster/migration/slot_imports.h"
+#include "server/cluster/other_slots_files.h"
 #include "server/cluster/peer_request.h"
 #include "server/cluster/sync_replication.h"
 #include "server/cluster/transactions/transaction_shell.h"
@@ -105,6 +106,7 @@ void ClusterShell::CarryOutOne(const cluster::Effect& effect) {
     void operator()(const cluster::SaveState& save) { shell.StartSave(save); }
     void operator()(const cluster::DropKeysInSlots& drop) {
       if (drop.expects_no_keys) WarnOfRemainingKeys(shell.services_.keyspace, drop.slots);
+      if (drop.keeps_files && !KeepFilesWithOtherSlots(shell.services_.config)) return;
       shell.DropKeys(drop.slots);
     }
     void operator()(const cluster::FollowPrimary& follow) { shell.Follow(follow.id, follow.endpoint); }

@@ -486,13 +486,16 @@ TEST(ConfigEpoch, IsNotLearnedFromAReplica) {
   EXPECT_LT(b.View('e').config_epoch, 9u);
 }
 
-TEST(SlotsWithKeys, ClaimsWhatNobodyOwnsAndMarksTheRestAsImporting) {
+TEST(SlotsWithKeys, ClaimsWhatNobodyOwnsAndDropsTheRest) {
   Bench b({{'a', "master", '-', 1, "0-100"}, {'b', "master", '-', 2, "101-200"}});
   Effects effects = b.core->Handle(b.now, SlotsWithKeys{Slots(50, 250)});
   EXPECT_EQ(b.core->OwnerOf(250)->id, Id('a'));
   EXPECT_EQ(b.core->OwnerOf(150)->id, Id('b'));
-  EXPECT_EQ(b.core->ImportingFrom(150)->id, Id('b'));
-  EXPECT_FALSE(b.core->ImportingFrom(50));
+  EXPECT_TRUE(b.core->Marks().empty());
+  const auto drops = All<DropKeysInSlots>(effects);
+  ASSERT_EQ(drops.size(), 1u);
+  EXPECT_EQ(drops[0].slots, Slots(101, 200));
+  EXPECT_TRUE(drops[0].keeps_files);
   EXPECT_TRUE(Has<SaveState>(effects));
 }
 
@@ -506,10 +509,11 @@ TEST(SlotsWithKeys, DropsWhatWasLostWhileItWasLoaded) {
   ASSERT_EQ(b.core->OwnerOf(60)->id, Id('b'));
   Effects effects = b.core->Handle(b.now, SlotsWithKeys{Slots(40, 120)});
   auto drops = All<DropKeysInSlots>(effects);
-  ASSERT_EQ(drops.size(), 1u);
+  ASSERT_EQ(drops.size(), 2u);
   EXPECT_EQ(drops[0].slots, Slots(50, 100));
-  EXPECT_FALSE(b.core->ImportingFrom(60));
-  EXPECT_EQ(b.core->ImportingFrom(110)->id, Id('b')) << "never this node's, as far as it knows";
+  EXPECT_FALSE(drops[0].keeps_files);
+  EXPECT_EQ(drops[1].slots, Slots(101, 120)) << "never this node's, as far as it knows";
+  EXPECT_TRUE(drops[1].keeps_files);
   EXPECT_EQ(b.core->OwnerOf(40)->id, Id('a'));
 }
 

@@ -44,7 +44,7 @@ constexpr Noted kNotes[] = {
     {"UPDATE from", "updates received"},
     // atomic slot migrations (slot_migrations.cc)
     {"did not take the", "given slots taken back"},
-    {"that other nodes own; marked as importing", "starts with keys in foreign slots"},
+    {"slots that other nodes own", "starts with keys in foreign slots"},
     {"The last slot was given", "primaries that gave away their last slot"},
     // failure detection (failure_detector.cc)
     {"possibly failing", "nodes suspected"},
