@@ -1,9 +1,11 @@
 // The ID by which tools recognise a server and its replicas. Unlike the replication ID, it outlasts restarts and
 // failovers: a server keeps it in a file beside its RDB file, and a replica takes its primary's. A cluster needs none,
 // because its nodes have lasting IDs. Owned by Replication; loop thread.
+//
+// The file also names the process that uses the ID. A second server in the directory takes the ID over when that
+// process has ended, or at once if it cannot see that process. A lock would not do, because it can outlast its holder.
 #pragma once
 
-#include <memory>
 #include <string>
 #include <string_view>
 
@@ -24,29 +26,27 @@ class DeploymentId {
   DeploymentId(const config::Config& config, DiskThread& disk, persistence::FileSystem& files)
       : config_(config), disk_(disk), files_(files) {}
 
-  // Reads or creates the file. If that fails, the server has no ID of its own, because a restart would change it.
   void LoadIfSaved();
-  // After the dataset is loaded: a start that fails must leave the directory as it was.
+  // After the dataset is loaded: a start that fails must leave the directory as it was. If no ID can be read or saved,
+  // the server has none of its own, because a restart would change it.
   void LoadOrCreate();
   // `id` is empty if the primary has none.
   void AdoptFromPrimary(const std::string& id);
-  // Follows changes of dir and dbfilename.
+  // Follows changes of dir and dbfilename, and the end of the other server.
   void Cron();
   void Save();
 
   // Empty if there is none.
-  std::string_view Get(bool as_replica) const { return as_replica && !is_from_primary_ ? std::string_view() : id_; }
+  std::string_view Get(bool as_replica) const;
 
  private:
-  using Lock = std::unique_ptr<persistence::FileLock>;
-
   const config::Config& config_;
   DiskThread& disk_;
   persistence::FileSystem& files_;
   std::string id_;
   std::string dir_, dbfilename_;  // where it was saved
-  // Keeps another server with the same directory from taking the ID. After Load, only the disk thread uses the lock.
-  std::shared_ptr<Lock> lock_;
+  std::string other_server_;      // the process that was using the ID when the file was last read
+  bool has_started_ = false;
   bool is_from_primary_ = false;
 };
 
