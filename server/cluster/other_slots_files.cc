@@ -62,7 +62,9 @@ bool KeepFilesWithOtherSlots(const config::Config& config) {
   if (std::filesystem::exists(config.dbfilename, error)) {
     const std::string name = OtherSlotsName(config.dbfilename);
     const bool is_kept = std::filesystem::exists(name, error);
-    if (!ReportOtherSlotsCopy(name, is_kept ? persistence::Status() : CopyRdb(config.dbfilename, name))) return false;
+    persistence::Status status = is_kept ? persistence::Status() : CopyRdb(config.dbfilename, name);
+    if (status.ok() && !is_kept) status = CopyCrashLog(config.dbfilename, name);
+    if (!ReportOtherSlotsCopy(name, status)) return false;
   }
   const persistence::AofPaths aof = AppendOnlyFile::PathsOf(config);
   if (!std::filesystem::exists(aof.Manifest(), error)) return true;

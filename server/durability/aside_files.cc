@@ -8,6 +8,7 @@
 #include <thread>
 #include <vector>
 
+#include "persistence/aof/crash_log_files.h"
 #include "persistence/files/posix_file_system.h"
 
 namespace tessera {
@@ -89,6 +90,16 @@ persistence::Status CopyRdb(const std::string& from, const std::string& to) {
   if (auto status = CreateDirectoryDurably(directory); !status.ok()) return status;
   if (auto status = CopyDataFile(from, to, /*may_link=*/true); !status.ok()) return status;
   return files.SyncDirectory(directory);
+}
+
+persistence::Status CopyCrashLog(const std::string& from, const std::string& to) {
+  persistence::PosixFileSystem files;
+  for (const uint64_t number : persistence::ListCrashLog(files, from)) {
+    const auto status =
+        CopyDataFile(persistence::CrashLogPath(from, number), persistence::CrashLogPath(to, number), /*may_link=*/false);
+    if (!status.ok()) return status;
+  }
+  return {};
 }
 
 persistence::Status CopyAof(const persistence::AofPaths& from, const std::string& directory) {

@@ -15,6 +15,9 @@ std::string NameForUnloaded(const std::string& name);
 // file in place. Does nothing if `from` is missing.
 persistence::Status CopyRdb(const std::string& from, const std::string& to);
 
+// Copies the crash log of the RDB file `from`, so that it continues the RDB file `to`.
+persistence::Status CopyCrashLog(const std::string& from, const std::string& to);
+
 // Copies the AOF at `from` into `directory`. Another server may be writing it. Does nothing if it has no manifest.
 persistence::Status CopyAof(const persistence::AofPaths& from, const std::string& directory);
 

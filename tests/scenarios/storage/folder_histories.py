@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from support.folders import AOF, DEFAULTS, NOTHING, ONLY_AOF, SNAPSHOTS, fetch_rdb, next_file_time, server_in, until_logged, until_rewritten
-from support.process import StartFailed, end_all, temporary_directory
+from support.process import end_all, last_log_lines, temporary_directory
 from support.scenario import equal
 from support.wait import eventually
 
@@ -137,7 +137,7 @@ def fault_of(options, seed):
     for other in filter(None, (options.reference, options.previous)):
         try:
             theirs = Folder(other).play(steps)
-        except StartFailed:
+        except AssertionError:  # it does not start or stop in this history
             continue
         if kept < theirs and not ours.was_put_back:
             return f"{kept} writes, and {other} has {theirs}"
@@ -151,7 +151,11 @@ def fault_of(options, seed):
 def test_no_history_loses_more_than_with_another_server(options):
     faults = []
     for seed in range(options.seed, options.seed + options.seeds):
-        if fault := fault_of(options, seed):
+        try:
+            fault = fault_of(options, seed)
+        except AssertionError as error:
+            fault = f"{error}\n{last_log_lines(8)}\n"
+        if fault:
             faults.append(f"seed {seed}: {fault}: {' '.join(f'{step}{who}({value})' for step, who, value in draw(seed)).replace('(None)', '')}")
         end_all()
     assert not faults, "\n".join(faults)
