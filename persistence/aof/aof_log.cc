@@ -286,10 +286,24 @@ Result<AofIncrement> AofLog::AddIncrement() {
   return AofIncrement(std::move(*file), paths_.Part(part->name), 0);
 }
 
+// The next manifest must not name files that a second server has removed.
+Status AofLog::FollowOtherRewrite(Appending* appending) {
+  bool single_file_pending = false;
+  Result<AofManifest> stored = ReadAofManifest(*file_system_, paths_, &single_file_pending);
+  if (!stored.ok() || stored->empty() || stored->base == manifest_.base) return {};
+  const std::string& own = manifest_.increments.back().name;
+  if (!Names(stored->increments, own)) return Status::Invalid("another server has replaced it", paths_.Part(own));
+  if (stored->increments.back().name != own) *appending = Appending::kYes;
+  manifest_ = std::move(*stored);
+  return {};
+}
+
 Result<AofLog::Rewrite> AofLog::StartRewrite(Appending appending) {
   assert(!rewriting());
   if (appending == Appending::kNo) {
     if (Status status = MakeDirectory(); !status.ok()) return status;
+  } else if (Status status = FollowOtherRewrite(&appending); !status.ok()) {
+    return status;
   }
   if (Status status = FinishActivation(); !status.ok()) return status;
   // Another server's rewrite must not write to the same file.

@@ -95,6 +95,7 @@ class AofLog {
 
   Status TakeOverSingleFile();
   Status FinishActivation();
+  Status FollowOtherRewrite(Appending* appending);
   Status CheckNoStrayIncrement();
   void DeleteLeftovers();
   Status MeasureParts();

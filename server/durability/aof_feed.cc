@@ -80,6 +80,7 @@ void AofFeed::FinishFiles() {
   };
   if (earlier_ != nullptr) ++earlier_->closing_files;
   const auto finished = [this, status, has_rest, replies = earlier_] {
+    if (on_closed) on_closed();
     if (replies == nullptr) return;
     --replies->closing_files;
     replies->failed |= !status->ok() || !has_rest;

@@ -46,6 +46,7 @@ class AofFeed {
   std::function<void(uint64_t bytes)> on_switched;
   // The rest is written and synced in the background. Held replies wait for that.
   void Close();
+  std::function<void()> on_closed;  // when that is done; may be empty
   // Gives up a log that the disk does not take any more, together with what could not be written. Writes are refused
   // and replies that wait go on waiting, until a log with a new base is whole.
   void Abandon(const persistence::Status& why);

@@ -78,6 +78,9 @@ AppendOnlyFile::AppendOnlyFile(EventLoop& loop, DiskThread& disk, Standby& stand
   feed_.on_switched = [this](uint64_t bytes) {
     disk_.Run([log = log_, bytes] { (*log)->EndPreviousIncrement(bytes); }, {});
   };
+  feed_.on_closed = [this] {
+    if (!config_.appendonly && !rewriting()) disk_.Run([&files = files_] { files.NoteClosedAof(); }, {});
+  };
   feed_.on_sync_took = [&latency](int64_t duration_us) { latency.Offer("aof-fsync-always", duration_us); };
 }
 
@@ -642,6 +645,9 @@ void AppendOnlyFile::LeftWithoutBase(const persistence::Status& why) {
 
 void AppendOnlyFile::TurnOff() {
   const bool was_on = attached_;
+  feed_.NoticeOtherWriter();
+  // A snapshot will lack the other server's writes.
+  if (feed_.has_other_writer()) disk_.Run([&files = files_] { files.ForgetAof(); }, {});
   Close();
   sharing_.Resume();
   const auto leave = [&files = files_, is_standalone = !config_.has_bus()] {
@@ -671,6 +677,7 @@ void AppendOnlyFile::DatasetDiscarded() {
 }
 
 Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
+  if (attached_ && !feed_.CheckFileExists().ok() && WasReplaced()) Yield();
   if (has_yielded() && !is_standalone_replica() &&
       sharing_.MayResume({.is_lock_free = files_.ChangeAofLock(DataFiles::AofLock::kTake), .changes = stats_.dirty}))
     sharing_.Resume();

@@ -69,7 +69,10 @@ FoundFiles DataFiles::Find() {
   found.is_copy = stamp == FileStamp() || stamp != found.record.self;
   found.rdb = PresentRdb();
   found.rdb_changed_ns = ChangeTimeNs(rdb_path_);
-  found.aof = DigestOfAof(&found.aof_changed_ns);
+  const AofFiles aof = IdentifyAof();
+  found.aof = aof.digest;
+  found.aof_changed_ns = aof.changed_ns;
+  if (aof.base_id != found.record.aof_base) found.record.aof = DataRecord::Aof::kUnknown;
   return found;
 }
 
@@ -81,7 +84,8 @@ void DataFiles::BeginRun(const FoundFiles& found, Loaded loaded, int64_t unix_s)
   is_running_ = true;
   found_rdb_ = found.rdb.id;
   has_written_aof_ = appends_ = loaded.continues_aof;
-  if (loaded.aof || found.IsAofInRdb()) read_aof_ = loaded.aof ? DigestOfAof() : found.aof;
+  if (loaded.aof || found.IsAofInRdb()) read_aof_ = loaded.aof ? IdentifyAof().digest : found.aof;
+  record_.aof_base = IdentifyAof().base_id;
   record_.runs = found.record.runs;
   record_.runs.push_back({.started_s = unix_s});
   if (loaded.rdb || !found.rdb.exists() || (loaded.aof && found.IsRdbInAof())) record_.rdbs = {found.rdb};
@@ -101,7 +105,7 @@ void DataFiles::EndRun() {
   const std::scoped_lock lock(mutex_);
   if (!is_running_ || !IsAtHome()) return;
   record_.runs.back().has_stopped = true;
-  record_.stopped_aof = DigestOfAof();
+  record_.stopped_aof = IdentifyAof().digest;
   record_.stopped_rdb = PresentRdb().id;
   WriteRecord();
 }
@@ -192,7 +196,7 @@ persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   record_.rdbs.pop_back();
   if (status.ok()) record_.rdbs = {next};
   if (status.ok() && snapshot_replaces_aof_) {
-    record_.outdated_aof = has_written_aof_ ? DigestOfAof() : read_aof_;
+    record_.outdated_aof = has_written_aof_ ? IdentifyAof().digest : read_aof_;
     record_.aof = DataRecord::Aof::kUnknown;
   }
   WriteRecord();
@@ -201,16 +205,17 @@ persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
 
 // ---- the AOF
 
-std::string DataFiles::DigestOfAof(int64_t* changed_ns) {
+DataFiles::AofFiles DataFiles::IdentifyAof() {
   const auto plan = persistence::PlanRecovery(*this, {.aof = aof_, .append_only = true});
-  if (!plan.ok()) return "unreadable";
+  if (!plan.ok()) return {.digest = "unreadable", .base_id = {}};
   if (plan->files.empty()) return {};
-  if (changed_ns != nullptr) *changed_ns = ChangeTimeNs(plan->files.back().path);
   // The ends of a file identify an incremental file too.
   uint64_t digest = 0;
   for (const persistence::RecoveryFile& file : plan->files)
     digest = persistence::Crc64(digest, fmt::format("{} {}", file.path, IdentifyRdb(file.path).id));
-  return fmt::format("{:016x}", digest);
+  return {.digest = fmt::format("{:016x}", digest),
+          .base_id = IdentifyRdb(plan->files.front().path).id,
+          .changed_ns = ChangeTimeNs(plan->files.back().path)};
 }
 
 bool DataFiles::ChangeAofLock(AofLock change) {
@@ -231,6 +236,14 @@ void DataFiles::SetAppendOnly(bool on) {
   WriteRecord();
 }
 
+void DataFiles::NoteClosedAof() {
+  const std::scoped_lock lock(mutex_);
+  if (!has_written_aof_ || !IsAtHome()) return;
+  has_written_aof_ = false;
+  const AofFiles aof = IdentifyAof();
+  read_aof_ = aof.base_id == record_.aof_base ? aof.digest : std::string();
+}
+
 void DataFiles::ForgetAof() {
   const std::scoped_lock lock(mutex_);
   has_written_aof_ = false;
@@ -241,7 +254,7 @@ void DataFiles::ForgetAof() {
 
 void DataFiles::KeepUnreadAof() {
   const std::scoped_lock lock(mutex_);
-  const std::string digest = has_written_aof_ || !IsAtHome() ? std::string() : DigestOfAof();
+  const std::string digest = has_written_aof_ || !IsAtHome() ? std::string() : IdentifyAof().digest;
   if (digest.empty() || digest == read_aof_) return;
   read_aof_ = digest;  // a rewrite that fails must not make another copy
   const std::string kept = NameForUnloaded(aof_.append_directory == "." ? "appendonlydir" : aof_.append_directory);
@@ -264,6 +277,7 @@ persistence::Status DataFiles::Rename(const std::string& from, const std::string
   has_written_aof_ = true;
   snapshot_replaces_aof_ = false;
   record_.aof = appends_ ? DataRecord::Aof::kCurrent : DataRecord::Aof::kUnknown;
+  record_.aof_base = IdentifyAof().base_id;
   record_.outdated_aof.clear();
   WriteRecord();
   return status;

@@ -60,6 +60,8 @@ class DataFiles final : public persistence::PosixFileSystem {
   // Returns whether no other server has the lock.
   bool ChangeAofLock(AofLock change);
   void SetAppendOnly(bool on);
+  // This server has written its last bytes to the AOF. Later ones are another server's.
+  void NoteClosedAof();
   // The AOF does not hold this server's data any more.
   void ForgetAof();
   // Call it before a new AOF replaces the one that is there.
@@ -71,7 +73,11 @@ class DataFiles final : public persistence::PosixFileSystem {
   const RdbFile& PresentRdb();
   bool IsOwn(const RdbFile& rdb) const;
   bool IsAtHome() const;
-  std::string DigestOfAof(int64_t* changed_ns = nullptr);
+  struct AofFiles {
+    std::string digest, base_id;  // empty if there are none
+    int64_t changed_ns = 0;
+  };
+  AofFiles IdentifyAof();
   void KeepUnreadRdb();
   persistence::Status ReplaceRdb(const std::string& from);
   void WriteRecord();

@@ -31,6 +31,7 @@ DataRecord DataRecord::Parse(std::string_view text) {
     if (name == "self") record.self = ParseStamp(value, fields[2]);
     if (name == "aof" && value == "current") record.aof = Aof::kCurrent;
     if (name == "aof" && value == "left") record.aof = Aof::kLeft;
+    if (name == "aof") record.aof_base = fields[2];
     if (name == "rdb")
       record.rdbs.push_back({std::string(value == kNoRdbId ? "" : value), ParseStamp(fields[2], fields[3])});
     if (name == "sent-rdb") record.sent_rdb = value;
@@ -49,7 +50,7 @@ std::string DataRecord::Format() const {
   const auto add = [&text](std::string_view name, std::string_view value) {
     if (!value.empty()) text += fmt::format("{} {}\n", name, value);
   };
-  if (aof != Aof::kUnknown) add("aof", aof == Aof::kCurrent ? "current" : "left");
+  if (aof != Aof::kUnknown) add("aof", fmt::format("{} {}", aof == Aof::kCurrent ? "current" : "left", aof_base));
   for (const RdbFile& rdb : rdbs)
     add("rdb", fmt::format("{} {} {}", rdb.exists() ? rdb.id : kNoRdbId, rdb.stamp.inode, rdb.stamp.modified_ns));
   add("sent-rdb", sent_rdb);

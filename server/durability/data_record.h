@@ -42,6 +42,7 @@ struct DataRecord {
 
   FileStamp self;  // of the record's own file; if that has another, the whole directory was copied
   Aof aof = Aof::kUnknown;
+  std::string aof_base;  // the ID of that AOF's first file
   std::vector<RdbFile> rdbs;             // the run's own RDB file, and while it saves, also the next one
   std::string sent_rdb;                  // the ID of the last snapshot that a replica or a tool has received
   std::string outdated_aof;              // the digest of an AOF whose data went into a later RDB file
