@@ -136,13 +136,24 @@ void AppendOnlyFile::Yield() {
                config_.appenddirname);
   sharing_.Yield(is_standalone_replica(), changes_at_look_);
   Close();
-  const auto lock = is_standalone_replica() ? DataFiles::AofLock::kRelease : DataFiles::AofLock::kKeep;
-  if (is_standalone_replica()) sharing_.OnLock(false);
-  const auto leave = [&files = files_, lock] {
-    files.ForgetAof();
-    files.ChangeAofLock(lock);
+  unlogged_.bytes = 0;
+  stream_.AddSinkQuietly(unlogged_);
+  const auto leave = [&files = files_, as_replica = is_standalone_replica()] {
+    files.ForgetAof(as_replica);
+    files.ChangeAofLock(DataFiles::AofLock::kRelease);
   };
   disk_.Run(leave, {});
+}
+
+void AppendOnlyFile::Resume() {
+  log::Notice("This server writes {} again, beginning with a new base", config_.appenddirname);
+  sharing_.Resume();
+  stream_.RemoveSink(unlogged_);
+  TakeLock();
+}
+
+void AppendOnlyFile::ReclaimFiles() {
+  if (has_yielded() && !is_standalone_replica()) Resume();
 }
 
 // Whether a complete AOF has taken the place of the files that were deleted.
@@ -157,20 +168,20 @@ void AppendOnlyFile::WatchOtherServers(bool is_link_up) {
   YieldIfNotAlone();
   if (is_testing_lock_ || (has_lock() && !has_yielded())) return;
   is_testing_lock_ = true;
-  // A replica that held the lock meanwhile would keep it from its restarted primary.
-  const auto change = is_standalone_replica() ? DataFiles::AofLock::kTest : DataFiles::AofLock::kTake;
+  // A server that writes no AOF must not keep the lock from one that does.
+  const bool only_tests = has_yielded() || is_standalone_replica();
+  const auto change = only_tests ? DataFiles::AofLock::kTest : DataFiles::AofLock::kTake;
   const auto is_free = std::make_shared<bool>(false);
-  const auto decide = [this, is_free, is_link_up, change] {
+  const auto decide = [this, is_free, is_link_up, only_tests] {
     is_testing_lock_ = false;
-    if (change == DataFiles::AofLock::kTake) sharing_.OnLock(*is_free);
+    if (!has_yielded()) return sharing_.OnLock(only_tests ? has_lock() : *is_free);
+    const bool is_large = std::cmp_greater(unlogged_.bytes, config_.auto_aof_rewrite_min_size);
     const AofSharing::Look look = {.is_lock_free = *is_free,
                                    .is_replica = is_standalone_replica(),
                                    .is_link_up = is_link_up,
+                                   .is_rewrite_due = is_large && config_.auto_aof_rewrite_percentage > 0,
                                    .changes = stats_.dirty};
-    if (!has_yielded() || !sharing_.MayResume(look)) return;
-    log::Notice("This server writes {} again, beginning with a new base", config_.appenddirname);
-    sharing_.Resume();
-    if (look.is_replica) TakeLock();
+    if (sharing_.MayResume(look)) Resume();
   };
   disk_.Run([is_free, &files = files_, change] { *is_free = files.ChangeAofLock(change); }, decide);
 }
@@ -650,6 +661,7 @@ void AppendOnlyFile::TurnOff() {
   if (feed_.has_other_writer()) disk_.Run([&files = files_] { files.ForgetAof(); }, {});
   Close();
   sharing_.Resume();
+  stream_.RemoveSink(unlogged_);
   const auto leave = [&files = files_, is_standalone = !config_.has_bus()] {
     files.SetAppendOnly(false);
     if (is_standalone) files.ChangeAofLock(DataFiles::AofLock::kRelease);
@@ -678,9 +690,12 @@ void AppendOnlyFile::DatasetDiscarded() {
 
 Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
   if (attached_ && !feed_.CheckFileExists().ok() && WasReplaced()) Yield();
-  if (has_yielded() && !is_standalone_replica() &&
-      sharing_.MayResume({.is_lock_free = files_.ChangeAofLock(DataFiles::AofLock::kTake), .changes = stats_.dirty}))
-    sharing_.Resume();
+  for (int looks = 0; looks < AofSharing::kLooksOfPrimary && has_yielded() && !is_standalone_replica(); ++looks) {
+    constexpr std::chrono::milliseconds kBetweenLooks(100);
+    std::this_thread::sleep_for(kBetweenLooks);
+    if (sharing_.MayResume({.is_lock_free = files_.ChangeAofLock(DataFiles::AofLock::kTest), .changes = stats_.dirty}))
+      Resume();
+  }
   if (loadable() && !feed_.sync_broken()) {
     if (Error error = feed_.WriteAndSync()) return error;
     // No data depends on this, so a failure does not stop the shutdown.

@@ -58,6 +58,7 @@ class AppendOnlyFile final : private StreamSink {
   bool has_lock() const { return sharing_.has_lock(); }
   bool has_yielded() const { return sharing_.has_yielded(); }
   void WatchOtherServers(bool is_link_up);  // every 100 ms
+  void ReclaimFiles();                      // before a rewrite that a client has requested
 
   // ---- the turn
   // `saving`: an RDB file is being written as well.
@@ -144,6 +145,11 @@ class AppendOnlyFile final : private StreamSink {
     int64_t at_ms;
   };
 
+  struct ByteCounter final : StreamSink {
+    void OnStream(std::string_view commands, int64_t /*offset*/) override { bytes += commands.size(); }
+    uint64_t bytes = 0;
+  };
+
   void OnStream(std::string_view bytes, int64_t offset) override;
   void OnLocal(std::string_view bytes) override;
   void OnNewBeginning() override;
@@ -159,6 +165,7 @@ class AppendOnlyFile final : private StreamSink {
   bool is_standalone_replica() const { return !config_.has_bus() && !config_.replicaof_host.empty(); }
   bool YieldIfNotAlone();
   void Yield();
+  void Resume();
   void TakeLock();
   bool WasReplaced() const;
   uint64_t total_bytes() const;
@@ -195,6 +202,7 @@ class AppendOnlyFile final : private StreamSink {
   PositionRecorder positions_{[this](std::string_view line) { feed_.Add(line); }, stream_, server_state_,
                               [this] { return config_.has_bus(); }};
   AofSharing sharing_;
+  ByteCounter unlogged_;  // since Yield
   bool is_testing_lock_ = false;
   int64_t other_wrote_ms_ = 0;                          // when another server's bytes were last noticed
   uint64_t changes_at_look_ = 0;                        // at the last WatchAndSync

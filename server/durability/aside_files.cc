@@ -95,8 +95,8 @@ persistence::Status CopyRdb(const std::string& from, const std::string& to) {
 persistence::Status CopyCrashLog(const std::string& from, const std::string& to) {
   persistence::PosixFileSystem files;
   for (const uint64_t number : persistence::ListCrashLog(files, from)) {
-    const auto status =
-        CopyDataFile(persistence::CrashLogPath(from, number), persistence::CrashLogPath(to, number), /*may_link=*/false);
+    const auto status = CopyDataFile(persistence::CrashLogPath(from, number), persistence::CrashLogPath(to, number),
+                                     /*may_link=*/false);
     if (!status.ok()) return status;
   }
   return {};

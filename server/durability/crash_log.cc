@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <utility>
 
@@ -96,16 +97,26 @@ void CrashLog::OnSaved(const std::string& id) {
       {});
 }
 
+void CrashLog::OnSaveFailed(const persistence::Status& why) {
+  // The free space of a volume does not show a quota. The next attempt needs the room more than the log does.
+  const bool lacks_room = has_files_ && (why.code() == ENOSPC || why.code() == EDQUOT);
+  Pause("its snapshot could not be saved", /*unless_loadable=*/!lacks_room);
+  if (lacks_room) Discard();
+}
+
 bool CrashLog::WantsSnapshot() const {
   // A replay of this much takes a few seconds. A snapshot costs little beside logging twice its size.
   constexpr uint64_t kLongLogBytes = 256 << 20;
+  constexpr uint64_t kRoomPerLog = 8;  // other servers may need the volume for their snapshots
+  constexpr size_t kFilesMax = 16;     // each snapshot that is sent begins one
   if (!feed_ || awaits_aof_ || !ReasonForOff().empty() || !volume_.files.is_own_rdb || awaits_regular_save_)
     return false;
   if (loop_.now().mono_ms() < paused_ms_ + retry_after_ms_) return false;
   // A snapshot also frees the room that the log itself has taken.
   const uint64_t bytes = logged_ - removed_;
   if (!is_attached_) return volume_.files.has_lock && !feed_->is_writing() && Room() + bytes >= 2 * kCrashLogRoomMin;
-  return !IsLoadable() || bytes > std::max(kLongLogBytes, 2 * SnapshotBytes()) || bytes > Room();
+  const bool is_long = bytes > std::max(std::min(kLongLogBytes, Room() / kRoomPerLog), 2 * SnapshotBytes());
+  return !IsLoadable() || is_long || bytes > Room() || snapshots_.size() > kFilesMax;
 }
 
 // ---- writing
@@ -267,7 +278,7 @@ std::string_view CrashLog::ReasonForOff() const {
 // Why no file can be written now.
 std::string_view CrashLog::Obstacle() const {
   if (!files_.IsHome(config_)) return "dir or dbfilename has changed since the start";
-  if (volume_.files.is_lock_taken) return "another server uses the same dir and dbfilename";
+  if (volume_.files.is_lock_taken) return "another server has used the same dir and dbfilename since the last save";
   if (!volume_.files.has_lock) return "dir is not writable";
   return Room() < kCrashLogRoomMin ? kCrashLogLacksRoom : std::string_view();
 }

@@ -38,7 +38,7 @@ class CrashLog final : private StreamSink {
   void BeginSend(const std::string& id);
   // dbfilename has been replaced. `id` is empty for a snapshot that BeginSave was not told about.
   void OnSaved(const std::string& id);
-  void OnSaveFailed() { Pause("its snapshot could not be saved", /*unless_loadable=*/true); }
+  void OnSaveFailed(const persistence::Status& why);
   // Whether the log needs a snapshot to resume or to get shorter, and may have one now.
   bool WantsSnapshot() const;
   // The dataset changes in a way that the stream does not show.

@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "persistence/aof/crash_log_files.h"
 #include "persistence/aof/recovery.h"
 #include "persistence/crc64.h"
 #include "persistence/rdb/rdb_id.h"
@@ -25,23 +26,35 @@ constexpr int64_t kNsPerSecond = 1'000'000'000;
 
 int64_t Nanoseconds(const timespec& time) { return (time.tv_sec * kNsPerSecond) + time.tv_nsec; }
 
-FileStamp StampOf(const std::string& path) {
-  struct stat file = {};
-  return stat(path.c_str(), &file) == 0 ? FileStamp{file.st_ino, Nanoseconds(file.st_mtim)} : FileStamp();
+DataFile IdentifyRdb(const std::string& path) {
+  DataFile rdb = StatDataFile(path);
+  if (rdb.stamp == FileStamp()) return {};
+  const auto file = persistence::PosixFileSystem().Open(path, persistence::OpenMode::kRead);
+  rdb.id = file.ok() ? persistence::ReadRdbId(**file) : "unreadable";
+  return rdb;
 }
 
-RdbFile IdentifyRdb(const std::string& path) {
-  const FileStamp stamp = StampOf(path);
-  if (stamp == FileStamp()) return {};
-  const auto file = persistence::PosixFileSystem().Open(path, persistence::OpenMode::kRead);
-  return {.id = file.ok() ? persistence::ReadRdbId(**file) : "unreadable", .stamp = stamp};
+// Without room for the next save and the next rewrite, the server would refuse writes.
+persistence::Status CheckRoomToKeep(uint64_t bytes, const std::string& name) {
+  std::error_code error;
+  if (std::filesystem::space(".", error).available / 2 >= bytes) return {};
+  return persistence::Status::FromErrno(ENOSPC, "keep it as", name);
+}
+
+// The two servers of one directory may replace each other's files again and again, so those get a fixed name.
+std::string NameForKept(const std::string& name, bool was_found) {
+  return was_found ? NameForUnloaded(name) : name + ".replaced";
 }
 
 }  // namespace
 
-int64_t ChangeTimeNs(const std::string& path) {
+DataFile StatDataFile(const std::string& path) {
   struct stat file = {};
-  return stat(path.c_str(), &file) == 0 ? Nanoseconds(file.st_ctim) : 0;
+  if (stat(path.c_str(), &file) != 0) return {};
+  return {.id = {},
+          .stamp = {.inode = file.st_ino, .modified_ns = Nanoseconds(file.st_mtim)},
+          .changed_ns = Nanoseconds(file.st_ctim),
+          .attributes = fmt::format("{}:{}:{:o}:{}", file.st_uid, file.st_gid, file.st_mode, file.st_nlink)};
 }
 
 // ---- start and stop
@@ -62,17 +75,24 @@ Error DataFiles::Prepare(config::Config& config) {
 FoundFiles DataFiles::Find() {
   const std::scoped_lock lock(mutex_);
   // A start that fails must leave a new directory as it was.
-  const FileStamp stamp = StampOf(record_file_.path());
+  const FileStamp stamp = StatDataFile(record_file_.path()).stamp;
   if (stamp != FileStamp()) record_file_.TryLock();
   FoundFiles found;
   found.record = DataRecord::Parse(record_file_.Read());
   found.is_copy = stamp == FileStamp() || stamp != found.record.self;
   found.rdb = PresentRdb();
-  found.rdb_changed_ns = ChangeTimeNs(rdb_path_);
   const AofFiles aof = IdentifyAof();
   found.aof = aof.digest;
   found.aof_changed_ns = aof.changed_ns;
-  if (aof.base_id != found.record.aof_base) found.record.aof = DataRecord::Aof::kUnknown;
+  if (!found.IsSame(aof.base, found.record.aof_base)) {
+    found.record.aof = DataRecord::Aof::kUnknown;
+    found.record.outdated_aof.clear();
+  }
+  const std::vector<uint64_t> log = persistence::ListCrashLog(*this, rdb_path_);
+  const bool has_later_log =
+      !log.empty() && StatDataFile(persistence::CrashLogPath(rdb_path_, log.back())).changed_ns > aof.changed_ns;
+  if (found.record.aof == DataRecord::Aof::kCopy && has_later_log && found.IsRdbKnown())
+    found.record.outdated_aof = aof.digest;
   return found;
 }
 
@@ -83,12 +103,15 @@ void DataFiles::BeginRun(const FoundFiles& found, Loaded loaded, int64_t unix_s)
   if (!record_file_.is_taken()) record_file_.TryLock();
   is_running_ = true;
   found_rdb_ = found.rdb.id;
+  found_aof_ = found.aof;
+  // An operator may have turned appendonly off to return to this snapshot.
+  has_overruled_rdb_ = loaded.overrules_rdb && found.aof_changed_ns >= found.rdb.changed_ns;
   has_written_aof_ = appends_ = loaded.continues_aof;
   if (loaded.aof || found.IsAofInRdb()) read_aof_ = loaded.aof ? IdentifyAof().digest : found.aof;
-  record_.aof_base = IdentifyAof().base_id;
+  record_.aof_base = IdentifyAof().base;
   record_.runs = found.record.runs;
   record_.runs.push_back({.started_s = unix_s});
-  if (loaded.rdb || !found.rdb.exists() || (loaded.aof && found.IsRdbInAof())) record_.rdbs = {found.rdb};
+  if (loaded.rdb || !found.rdb.exists() || (loaded.aof && found.IsRdbDispensable())) record_.rdbs = {found.rdb};
   if (loaded.aof && loaded.rdb) {
     record_.outdated_aof = read_aof_;
   } else if (loaded.continues_aof) {
@@ -97,6 +120,7 @@ void DataFiles::BeginRun(const FoundFiles& found, Loaded loaded, int64_t unix_s)
     record_.aof = Aof::kLeft;
   } else {
     record_.outdated_aof = read_aof_;
+    if (found.record.aof == Aof::kCopy) record_.aof = Aof::kCopy;
   }
   WriteRecord();
 }
@@ -137,20 +161,27 @@ void DataFiles::WriteRecord() {
 
 // ---- the RDB file
 
-const RdbFile& DataFiles::PresentRdb() {
-  if (StampOf(rdb_path_) != present_rdb_.stamp) present_rdb_ = IdentifyRdb(rdb_path_);
+const DataFile& DataFiles::PresentRdb() {
+  DataFile now = StatDataFile(rdb_path_);
+  now.id = present_rdb_.id;
+  present_rdb_ = now.stamp == present_rdb_.stamp ? now : IdentifyRdb(rdb_path_);
   return present_rdb_;
 }
 
-bool DataFiles::IsOwn(const RdbFile& rdb) const {
+bool DataFiles::IsOwn(const DataFile& rdb) const {
   const bool was_sent = rdb.exists() && rdb.id == record_.sent_rdb;
-  return was_sent || std::ranges::count(record_.rdbs, rdb.id, &RdbFile::id) != 0;
+  return was_sent || std::ranges::count(record_.rdbs, rdb.id, &DataFile::id) != 0;
 }
 
 std::optional<DataFiles::State> DataFiles::Look(bool waits) {
   const auto lock = waits ? std::unique_lock(mutex_) : std::unique_lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return std::nullopt;
-  const RdbFile& rdb = PresentRdb();
+  const DataFile& rdb = PresentRdb();
+  const bool has_own_stamp = std::ranges::count(record_.rdbs, rdb.stamp, &DataFile::stamp) != 0;
+  if (IsOwn(rdb) && (has_own_stamp || rdb.id == record_.sent_rdb) && record_.rdbs != std::vector{rdb}) {
+    record_.rdbs = {rdb};
+    WriteRecord();
+  }
   return State{.has_lock = record_file_.is_held(),
                .is_lock_taken = record_file_.is_taken(),
                .rdb_id = rdb.id,
@@ -170,15 +201,13 @@ void DataFiles::NoteSentSnapshot(std::string id) {
 }
 
 void DataFiles::KeepUnreadRdb() {
-  if (!PresentRdb().exists() || IsOwn(present_rdb_)) return;
-  // Two servers in one directory replace each other's file again and again, so that needs a fixed name.
-  const bool was_found = present_rdb_.id == found_rdb_;
-  const std::string kept = was_found ? NameForUnloaded(dbfilename_) : dbfilename_ + ".replaced";
+  if (!PresentRdb().exists() || (IsOwn(present_rdb_) && !has_overruled_rdb_)) return;
+  // Without a record, every start would find an unknown file.
+  const bool was_found = present_rdb_.id == found_rdb_ && !has_overruled_rdb_ && record_file_.is_held();
+  const std::string kept = NameForKept(dbfilename_, was_found);
   std::error_code error;
-  // Without room for the next save, the server would refuse writes.
-  const bool has_room = std::filesystem::space(".", error).available >= std::filesystem::file_size(rdb_path_, error);
-  const persistence::Status status =
-      has_room ? CopyRdb(dbfilename_, kept) : persistence::Status::FromErrno(ENOSPC, "keep it as", kept);
+  persistence::Status status = CheckRoomToKeep(std::filesystem::file_size(rdb_path_, error), kept);
+  if (status.ok()) status = CopyRdb(dbfilename_, kept);
   if (!status.ok()) return log::Warning("A save replaces {}, which was not loaded: {}", dbfilename_, status.text());
   log::Warning(
       "A save replaces {0}, which was not loaded. That file is kept as {1}. To load it, stop the server, rename it to "
@@ -187,17 +216,22 @@ void DataFiles::KeepUnreadRdb() {
 }
 
 persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
-  KeepUnreadRdb();
   record_file_.TryLock();
-  const RdbFile next = IdentifyRdb(from);
+  KeepUnreadRdb();
+  const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);
   WriteRecord();  // a crash may leave either file
   persistence::Status status = PosixFileSystem::Rename(from, dbfilename_);
   record_.rdbs.pop_back();
-  if (status.ok()) record_.rdbs = {next};
+  if (status.ok()) {
+    // The new name has changed the file's times, and on some volumes also its inode.
+    record_.rdbs = {PresentRdb().id == next.id ? present_rdb_ : next};
+    record_.replica_rdb = has_yielded_as_replica_ ? next.id : std::string();
+    has_overruled_rdb_ = false;
+  }
   if (status.ok() && snapshot_replaces_aof_) {
     record_.outdated_aof = has_written_aof_ ? IdentifyAof().digest : read_aof_;
-    record_.aof = DataRecord::Aof::kUnknown;
+    if (record_.aof != DataRecord::Aof::kCopy) record_.aof = DataRecord::Aof::kUnknown;
   }
   WriteRecord();
   return status;
@@ -206,16 +240,22 @@ persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
 // ---- the AOF
 
 DataFiles::AofFiles DataFiles::IdentifyAof() {
+  AofFiles aof;
+  // A new manifest has its base before it has its incremental file.
+  bool is_single_file = false;
+  if (const auto manifest = persistence::ReadAofManifest(*this, aof_, &is_single_file); manifest.ok() && manifest->base)
+    aof.base = IdentifyRdb(aof_.Part(manifest->base->name));
   const auto plan = persistence::PlanRecovery(*this, {.aof = aof_, .append_only = true});
-  if (!plan.ok()) return {.digest = "unreadable", .base_id = {}};
-  if (plan->files.empty()) return {};
+  if (!plan.ok()) aof.digest = "unreadable";
+  if (!plan.ok() || plan->files.empty()) return aof;
   // The ends of a file identify an incremental file too.
   uint64_t digest = 0;
   for (const persistence::RecoveryFile& file : plan->files)
     digest = persistence::Crc64(digest, fmt::format("{} {}", file.path, IdentifyRdb(file.path).id));
-  return {.digest = fmt::format("{:016x}", digest),
-          .base_id = IdentifyRdb(plan->files.front().path).id,
-          .changed_ns = ChangeTimeNs(plan->files.back().path)};
+  aof.digest = fmt::format("{:016x}", digest);
+  aof.bytes = plan->bytes;
+  aof.changed_ns = StatDataFile(plan->files.back().path).changed_ns;
+  return aof;
 }
 
 bool DataFiles::ChangeAofLock(AofLock change) {
@@ -231,6 +271,7 @@ bool DataFiles::ChangeAofLock(AofLock change) {
 void DataFiles::SetAppendOnly(bool on) {
   const std::scoped_lock lock(mutex_);
   appends_ = on;
+  has_yielded_as_replica_ &= on;
   if (on || record_.aof != DataRecord::Aof::kCurrent) return;
   record_.aof = DataRecord::Aof::kLeft;
   WriteRecord();
@@ -241,11 +282,12 @@ void DataFiles::NoteClosedAof() {
   if (!has_written_aof_ || !IsAtHome()) return;
   has_written_aof_ = false;
   const AofFiles aof = IdentifyAof();
-  read_aof_ = aof.base_id == record_.aof_base ? aof.digest : std::string();
+  read_aof_ = aof.base.id == record_.aof_base.id ? aof.digest : std::string();
 }
 
-void DataFiles::ForgetAof() {
+void DataFiles::ForgetAof(bool as_replica) {
   const std::scoped_lock lock(mutex_);
+  has_yielded_as_replica_ = as_replica;
   has_written_aof_ = false;
   read_aof_.clear();
   record_.aof = DataRecord::Aof::kUnknown;
@@ -254,11 +296,18 @@ void DataFiles::ForgetAof() {
 
 void DataFiles::KeepUnreadAof() {
   const std::scoped_lock lock(mutex_);
-  const std::string digest = has_written_aof_ || !IsAtHome() ? std::string() : IdentifyAof().digest;
-  if (digest.empty() || digest == read_aof_) return;
-  read_aof_ = digest;  // a rewrite that fails must not make another copy
-  const std::string kept = NameForUnloaded(aof_.append_directory == "." ? "appendonlydir" : aof_.append_directory);
-  if (const persistence::Status status = CopyAof(aof_, kept); !status.ok())
+  if (has_written_aof_ || !IsAtHome()) return;
+  const AofFiles aof = IdentifyAof();
+  const bool is_own_copy = record_.aof == DataRecord::Aof::kCopy && aof.base.id == record_.aof_base.id;
+  if (aof.digest.empty() || aof.digest == read_aof_ || is_own_copy) return;
+  read_aof_ = aof.digest;  // a rewrite that fails must not make another copy
+  const std::string kept = NameForKept(aof_.append_directory == "." ? "appendonlydir" : aof_.append_directory,
+                                       aof.digest == found_aof_ && record_file_.is_held());
+  std::error_code error;
+  std::filesystem::remove_all(kept, error);
+  persistence::Status status = CheckRoomToKeep(aof.bytes, kept);
+  if (status.ok()) status = CopyAof(aof_, kept);
+  if (!status.ok())
     return log::Warning("A new AOF replaces one that was not loaded, and that cannot be kept: {}", status.text());
   log::Warning(
       "A new AOF replaces one that was not loaded. That one is kept in {}. To load it, stop the server, put that "
@@ -275,9 +324,9 @@ persistence::Status DataFiles::Rename(const std::string& from, const std::string
   persistence::Status status = PosixFileSystem::Rename(from, to);
   if (!status.ok() || !std::exchange(has_new_base_, is_base) || is_base) return status;
   has_written_aof_ = true;
-  snapshot_replaces_aof_ = false;
-  record_.aof = appends_ ? DataRecord::Aof::kCurrent : DataRecord::Aof::kUnknown;
-  record_.aof_base = IdentifyAof().base_id;
+  snapshot_replaces_aof_ = has_yielded_as_replica_ = false;
+  record_.aof = appends_ ? DataRecord::Aof::kCurrent : DataRecord::Aof::kCopy;
+  record_.aof_base = IdentifyAof().base;
   record_.outdated_aof.clear();
   WriteRecord();
   return status;

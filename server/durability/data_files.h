@@ -22,8 +22,8 @@
 
 namespace tessera {
 
-// When the file or its attributes last changed, by the clock of its volume. 0 if it is missing.
-int64_t ChangeTimeNs(const std::string& path);
+// All but the ID. The times are by the clock of the volume, and 0 if the file is missing.
+DataFile StatDataFile(const std::string& path);
 
 class DataFiles final : public persistence::PosixFileSystem {
  public:
@@ -37,6 +37,7 @@ class DataFiles final : public persistence::PosixFileSystem {
   struct Loaded {
     bool rdb = false, aof = false;
     bool continues_aof = false;
+    bool overrules_rdb = false;  // the AOF was loaded although appendonly is off
   };
   void BeginRun(const FoundFiles& found, Loaded loaded, int64_t unix_s);
   void EndRun();
@@ -48,7 +49,8 @@ class DataFiles final : public persistence::PosixFileSystem {
     std::string rdb_id;       // empty if there is no file
     bool is_own_rdb = false;  // this server has loaded, saved or sent it, or has found none
   };
-  // Without `waits`, there is no result while another thread is in this object.
+  // It records changes that leave the file this server's own. Without `waits`, there is no result while another thread
+  // is in this object.
   std::optional<State> Look(bool waits);
   // A snapshot for dbfilename begins. `replaces_aof`: no AOF is being written.
   void BeginSnapshot(bool replaces_aof);
@@ -63,18 +65,20 @@ class DataFiles final : public persistence::PosixFileSystem {
   // This server has written its last bytes to the AOF. Later ones are another server's.
   void NoteClosedAof();
   // The AOF does not hold this server's data any more.
-  void ForgetAof();
+  void ForgetAof(bool as_replica = false);
   // Call it before a new AOF replaces the one that is there.
   void KeepUnreadAof();
 
   persistence::Status Rename(const std::string& from, const std::string& to) override;
 
  private:
-  const RdbFile& PresentRdb();
-  bool IsOwn(const RdbFile& rdb) const;
+  const DataFile& PresentRdb();
+  bool IsOwn(const DataFile& rdb) const;
   bool IsAtHome() const;
   struct AofFiles {
-    std::string digest, base_id;  // empty if there are none
+    std::string digest;  // empty if there are none
+    DataFile base;
+    uint64_t bytes = 0;
     int64_t changed_ns = 0;
   };
   AofFiles IdentifyAof();
@@ -89,10 +93,12 @@ class DataFiles final : public persistence::PosixFileSystem {
   LockedFile record_file_, aof_lock_;
   DataRecord record_;
   bool is_running_ = false;
-  RdbFile present_rdb_;    // at the last look
-  std::string found_rdb_;  // the ID of the file at the start
-  std::string read_aof_;   // the digest of an AOF whose data this server has
+  DataFile present_rdb_;               // at the last look
+  std::string found_rdb_, found_aof_;  // the ID and the digest at the start
+  bool has_overruled_rdb_ = false;
+  std::string read_aof_;  // the digest of an AOF whose data this server has
   bool has_written_aof_ = false, appends_ = false;
+  bool has_yielded_as_replica_ = false;
   bool has_new_base_ = false;  // which the next manifest puts in force
   bool snapshot_replaces_aof_ = false;
 };

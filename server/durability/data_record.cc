@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 
 #include "cluster/base/text.h"
 
@@ -11,6 +12,7 @@ namespace {
 
 constexpr size_t kRecordedRunsMax = 20;
 constexpr std::string_view kNoRdbId = "none";
+constexpr std::array<std::string_view, 4> kAofStateNames = {"", "current", "left", "copy"};  // by DataRecord::Aof
 
 FileStamp ParseStamp(std::string_view inode, std::string_view modified_ns) {
   FileStamp stamp;
@@ -19,22 +21,35 @@ FileStamp ParseStamp(std::string_view inode, std::string_view modified_ns) {
   return is_valid ? stamp : FileStamp();
 }
 
+DataFile ParseDataFile(const std::vector<std::string_view>& fields) {
+  DataFile file = {.id = std::string(fields[1] == kNoRdbId ? "" : fields[1]),
+                   .stamp = ParseStamp(fields[2], fields[3]),
+                   .attributes = std::string(fields.back())};
+  if (!cluster::ParseNumber(fields[4], file.changed_ns)) file.changed_ns = 0;
+  return file;
+}
+
+std::string FormatDataFile(const DataFile& file) {
+  return fmt::format("{} {} {} {} {}", file.exists() ? file.id : kNoRdbId, file.stamp.inode, file.stamp.modified_ns,
+                     file.changed_ns, file.attributes);
+}
+
 }  // namespace
 
 DataRecord DataRecord::Parse(std::string_view text) {
-  constexpr size_t kFieldsMax = 4;
+  constexpr size_t kFieldsMax = 6;
   DataRecord record;
   for (const std::string_view line : cluster::Split(text, '\n', /*skip_empty=*/true)) {
     std::vector<std::string_view> fields = cluster::Split(line, ' ', /*skip_empty=*/true);
     fields.resize(kFieldsMax);
     const std::string_view name = fields[0], value = fields[1];
     if (name == "self") record.self = ParseStamp(value, fields[2]);
-    if (name == "aof" && value == "current") record.aof = Aof::kCurrent;
-    if (name == "aof" && value == "left") record.aof = Aof::kLeft;
-    if (name == "aof") record.aof_base = fields[2];
-    if (name == "rdb")
-      record.rdbs.push_back({std::string(value == kNoRdbId ? "" : value), ParseStamp(fields[2], fields[3])});
+    if (const auto* state = std::ranges::find(kAofStateNames, value); name == "aof" && state != kAofStateNames.end())
+      record.aof = static_cast<Aof>(state - kAofStateNames.begin());
+    if (name == "aof-base") record.aof_base = ParseDataFile(fields);
+    if (name == "rdb") record.rdbs.push_back(ParseDataFile(fields));
     if (name == "sent-rdb") record.sent_rdb = value;
+    if (name == "replica-rdb") record.replica_rdb = value;
     if (name == "outdated-aof") record.outdated_aof = value;
     if (name == "stopped-aof") record.stopped_aof = value;
     if (name == "stopped-rdb") record.stopped_rdb = value;
@@ -50,10 +65,11 @@ std::string DataRecord::Format() const {
   const auto add = [&text](std::string_view name, std::string_view value) {
     if (!value.empty()) text += fmt::format("{} {}\n", name, value);
   };
-  if (aof != Aof::kUnknown) add("aof", fmt::format("{} {}", aof == Aof::kCurrent ? "current" : "left", aof_base));
-  for (const RdbFile& rdb : rdbs)
-    add("rdb", fmt::format("{} {} {}", rdb.exists() ? rdb.id : kNoRdbId, rdb.stamp.inode, rdb.stamp.modified_ns));
+  add("aof", kAofStateNames.at(static_cast<size_t>(aof)));
+  if (aof_base.exists()) add("aof-base", FormatDataFile(aof_base));
+  for (const DataFile& rdb : rdbs) add("rdb", FormatDataFile(rdb));
   add("sent-rdb", sent_rdb);
+  add("replica-rdb", replica_rdb);
   add("outdated-aof", outdated_aof);
   add("stopped-aof", stopped_aof);
   add("stopped-rdb", stopped_rdb);
@@ -68,19 +84,30 @@ FoundFiles::Source FoundFiles::Choose(bool appendonly, bool has_save_points) con
   return appendonly || (IsRdbInAof() && is_aof_wanted) ? Source::kAof : Source::kRdb;
 }
 
-bool FoundFiles::IsRdbRecorded() const {
-  return std::ranges::any_of(
-      record.rdbs, [this](const RdbFile& own) { return own.id == rdb.id && (is_copy || own.stamp == rdb.stamp); });
+const DataFile* FoundFiles::RecordedRdb() const {
+  const auto own = std::ranges::find_if(record.rdbs, [this](const DataFile& file) { return IsSame(file, rdb); });
+  return own == record.rdbs.end() ? nullptr : &*own;
 }
 
 bool FoundFiles::IsRdbKnown() const {
   // `redis-cli --rdb` may write into the directory of the running server.
-  const bool came_while_running = rdb_changed_ns <= aof_changed_ns || rdb.id == record.stopped_rdb;
-  return IsRdbRecorded() || (rdb.exists() && rdb.id == record.sent_rdb && came_while_running);
+  const bool came_while_running = rdb.changed_ns <= aof_changed_ns || rdb.id == record.stopped_rdb;
+  return RecordedRdb() != nullptr || (rdb.exists() && rdb.id == record.sent_rdb && came_while_running);
 }
 
-bool FoundFiles::IsRdbPutBack(int64_t log_changed_ns) const {
-  return !is_copy && !IsRdbRecorded() && rdb_changed_ns > log_changed_ns;
+bool FoundFiles::IsRdbInAof() const {
+  const bool is_aof_newer = record.aof == DataRecord::Aof::kCurrent || record.aof == DataRecord::Aof::kLeft;
+  return is_aof_newer && !IsAofOutdated() && IsRdbKnown();
+}
+
+bool FoundFiles::IsRdbPutBack(const DataFile& log) const {
+  if (is_copy) return false;
+  const DataFile* own = RecordedRdb();
+  const bool has_changed_last = rdb.changed_ns > log.changed_ns;
+  if (own == nullptr) return rdb.id != record.sent_rdb || has_changed_last;
+  // `cp -p` keeps the stamp. So does a chown, but that gives other attributes, or covers the whole directory.
+  const bool is_log_untouched = log.changed_ns == log.stamp.modified_ns;
+  return has_changed_last && rdb.changed_ns != own->changed_ns && rdb.attributes == own->attributes && is_log_untouched;
 }
 
 bool FoundFiles::IsRdbForEmptyServer(bool is_aof_unused) const {

@@ -18,11 +18,13 @@ struct FileStamp {
   bool operator==(const FileStamp&) const = default;
 };
 
-struct RdbFile {
+struct DataFile {
   std::string id;  // see persistence/rdb/rdb_id.h; empty if there is no file
   FileStamp stamp;
+  int64_t changed_ns = 0;  // when it or its attributes last changed
+  std::string attributes;  // its owner, mode and number of links
   bool exists() const { return !id.empty(); }
-  bool operator==(const RdbFile&) const = default;
+  bool operator==(const DataFile&) const = default;
 };
 
 struct DataRecord {
@@ -35,6 +37,7 @@ struct DataRecord {
     kUnknown,
     kCurrent,  // the last run was writing it
     kLeft,     // it is newer, but the last run went on without it
+    kCopy,     // BGREWRITEAOF has written it while appendonly was off
   };
 
   static DataRecord Parse(std::string_view text);
@@ -42,9 +45,10 @@ struct DataRecord {
 
   FileStamp self;  // of the record's own file; if that has another, the whole directory was copied
   Aof aof = Aof::kUnknown;
-  std::string aof_base;  // the ID of that AOF's first file
-  std::vector<RdbFile> rdbs;             // the run's own RDB file, and while it saves, also the next one
+  DataFile aof_base;                     // the first file of the AOF that this record describes
+  std::vector<DataFile> rdbs;            // the run's own RDB file, and while it saves, also the next one
   std::string sent_rdb;                  // the ID of the last snapshot that a replica or a tool has received
+  std::string replica_rdb;               // the ID of a file that a replica has saved while another server wrote the AOF
   std::string outdated_aof;              // the digest of an AOF whose data went into a later RDB file
   std::string stopped_aof, stopped_rdb;  // the digest and the ID of the files at the last clean stop
   std::vector<Run> runs;
@@ -55,25 +59,30 @@ struct FoundFiles {
   enum class Source : uint8_t { kRdb, kAof };
 
   Source Choose(bool appendonly, bool has_save_points) const;
+  bool IsSame(const DataFile& one, const DataFile& other) const {
+    return one.id == other.id && (is_copy || one.stamp == other.stamp);
+  }
   // Whether the RDB file is as the last run has left it. That run may have left none.
   bool IsRdbKnown() const;
   // Whether the other file is known to have all the data of this one.
-  bool IsRdbInAof() const { return record.aof != DataRecord::Aof::kUnknown && !IsAofOutdated() && IsRdbKnown(); }
+  bool IsRdbInAof() const;
   bool IsAofInRdb() const { return IsAofOutdated() && IsRdbKnown(); }
-  // Whether someone has put the RDB file there after the last change of the crash log, to return to it.
-  bool IsRdbPutBack(int64_t log_changed_ns) const;
+  // Whether a server that has loaded the AOF may replace the RDB file.
+  bool IsRdbDispensable() const { return IsRdbInAof() || (rdb.exists() && rdb.id == record.replica_rdb); }
+  // Whether someone has put the RDB file there to return to it. `log` is the last file of its crash log.
+  bool IsRdbPutBack(const DataFile& log) const;
   // Whether the RDB file is meant to fill a server whose AOF holds no data.
   bool IsRdbForEmptyServer(bool is_aof_unused) const;
 
   DataRecord record;
   bool is_copy = true;  // the files may have been copied, so their stamps and times say nothing
-  RdbFile rdb;
+  DataFile rdb;
   std::string aof;  // a digest of its names and sizes; empty if there is none
-  int64_t rdb_changed_ns = 0, aof_changed_ns = 0;
+  int64_t aof_changed_ns = 0;
 
  private:
   bool IsAofOutdated() const { return rdb.exists() && aof == record.outdated_aof; }
-  bool IsRdbRecorded() const;
+  const DataFile* RecordedRdb() const;
 };
 
 }  // namespace tessera

@@ -344,7 +344,7 @@ Durability::Cancelled Durability::CancelBackgroundSave() {
 }
 
 void Durability::SaveEnded(const persistence::Status& status) {
-  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed();
+  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed(status);
   if (save_reason_ == SaveReason::kCrashLog) {
     // Clients see only the saves that Redis would make.
     if (!status.ok()) log::Warning("Cannot save {} for the crash log: {}", config_.dbfilename, status.text());
@@ -396,6 +396,7 @@ Durability::Started Durability::StartRewrite() {
     rewrite_scheduled_ = true;
     return Started::kScheduled;
   }
+  aof_.ReclaimFiles();
   return aof_.StartRewrite() ? Started::kYes : Started::kFailed;
 }
 
@@ -528,7 +529,7 @@ void Durability::KeepReceivedRdb(std::unique_ptr<persistence::File> rdb, std::st
   ++received_rdbs_;
   disk_.Run(keep, [this, status, id] {
     --received_rdbs_;
-    status->ok() ? crash_log_.OnSaved(id) : crash_log_.OnSaveFailed();
+    status->ok() ? crash_log_.OnSaved(id) : crash_log_.OnSaveFailed(*status);
   });
 }
 
@@ -547,6 +548,7 @@ void Durability::DatasetReplacedBy(std::unique_ptr<persistence::File> rdb, std::
 Error Durability::FinishForShutdown(LastFiles wanted) {
   // Every further step would hang too, and with it the loop.
   if (disk_watch_.hangs()) return std::string(DiskState::kHangs);
+  const bool only_discards = wanted.discards_crash_log && !config_.states_persistence && flushed_ms_ == 0;
   // The keys from before a FLUSHALL must not come back, even with NOSAVE.
   if (save_ != nullptr && save_reason_ == SaveReason::kFlush) save_->Detach();
   wanted.rdb |= flushed_ms_ != 0 && save_ != nullptr && services_.keyspace.size() == 0;
@@ -555,6 +557,12 @@ Error Durability::FinishForShutdown(LastFiles wanted) {
   if (aof_.rewriting()) {
     log::Notice("Aborting the running AOF rewrite");
     aof_.GiveUpRewrite();
+  }
+  if (only_discards) {
+    // Redis would not use the disk at all.
+    constexpr std::chrono::seconds kDiscardWait(3);
+    if (start_ == nullptr) crash_log_.Discard();
+    return disk_.DrainFor(kDiscardWait) ? Error() : std::string(DiskState::kHangs);
   }
   if (Error error = aof_.Drain()) return error;  // what was given up must not come into force after the last save
   if (Error error = aof_.FinishForShutdown(wanted.missing_aof_base && !dataset_incomplete())) return error;

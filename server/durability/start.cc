@@ -48,7 +48,8 @@ Error Durability::LoadNewestFiles() {
   const Source named = config_.appendonly ? Source::kAof : Source::kRdb;
   Source source = found.Choose(config_.appendonly, !config_.save.empty());
   if (source == Source::kAof && named != source)
-    log::Notice("Loading the AOF, although appendonly is off: it has newer data than {}", config_.dbfilename);
+    log::Notice("Loading the AOF, although appendonly is off: it has newer data than {}. To avoid that, move {} away",
+                config_.dbfilename, config_.appenddirname);
   if (source == Source::kRdb && named != source && found.rdb.exists())
     log::Notice("Loading {}, because {}", config_.dbfilename,
                 found.aof.empty() ? "there is no AOF yet" : "it has newer data than the AOF");
@@ -86,8 +87,8 @@ void Durability::FindCrashLog() {
   constexpr std::chrono::milliseconds kShortRead(50);
   if (!disk_.DrainFor(kShortRead)) RunAsLoading([is_read] { return *is_read; });
   if (loop_.stopped() || plan->writes == 0) return;
-  if (found.IsRdbPutBack(ChangeTimeNs(plan->files.back().path))) {
-    log::Notice("{} was put there after the last write, so it is loaded without its crash log", config_.dbfilename);
+  if (found.IsRdbPutBack(StatDataFile(plan->files.back().path))) {
+    log::Notice("{} was put back, so it is loaded without its crash log", config_.dbfilename);
     start_->unloaded_log = std::move(*plan);
     return;
   }
@@ -196,7 +197,7 @@ std::optional<int64_t> Durability::FindFilesEnd() {
 void Durability::ReportUnloadedFiles() const {
   const FoundFiles& found = start_->found;
   if (!config_.preload_file.empty()) return;
-  if (found.rdb.exists() && !start_->loaded.rdb && !found.IsRdbInAof())
+  if (found.rdb.exists() && !start_->loaded.rdb && !found.IsRdbDispensable())
     log::Warning(
         "{0} is not loaded, and it is not known whether the AOF has its data. To load it instead, stop the server, and "
         "move {1} away. A save keeps it under another name",
@@ -235,6 +236,7 @@ Error Durability::StartWriting() {
   const bool is_whole = start_->evicted == 0 && config_.preload_file.empty();
   DataFiles::Loaded& loaded = start_->loaded;
   loaded.continues_aof = config_.appendonly && is_whole && !loaded.rdb && !aof_.has_yielded();
+  loaded.overrules_rdb = loaded.aof && !loaded.rdb && !config_.appendonly;
   files_.BeginRun(start_->found, loaded, now_s());
   ReportUnloadedFiles();
   KeepUnloadedLog();

@@ -1,6 +1,5 @@
 #include "server/tools/supervisor/persistence_check.h"
 
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -38,9 +37,6 @@ Error CheckPersistence(const Setup& setup, const ClusterDirectory& directory) {
       appendonly ? *appendonly == "yes" : setup.config.appendonly || !setup.given.contains("appendonly");
   const bool has_save_points = save ? !save->empty() : !setup.config.save.empty();
   const cluster::shape::Shape before = directory.DeclaredShape().value_or(setup.shape);
-  const std::string remedy = fmt::format(
-      "Start with --shards {} --replicas {} and the earlier value of appendonly, and send CONFIG SET appendonly yes",
-      before.shards, before.replicas);
 
   // In these cases the nodes would start without their keys, and a surplus node would be deleted with its files.
   if (uses_aof ? saved.aof_has_other_name : saved.rdb_has_other_name)
@@ -48,11 +44,9 @@ Error CheckPersistence(const Setup& setup, const ClusterDirectory& directory) {
   if (!uses_aof && !appendonly && saved.has_aof)
     return "the nodes would not load their append-only files. Start with appendonly yes, and send CONFIG SET "
            "appendonly no";
-  if (uses_aof && !appendonly && saved.has_rdb && !saved.has_aof)
-    return "the nodes have run with appendonly no, and would not load their RDB files. " + remedy;
   // The new owner of a slot would have its keys only in memory until its next snapshot.
   if (!uses_aof && (has_save_points || saved.has_aof || saved.has_rdb) && before != setup.shape && before.shards != 0)
-    return "the number of shards or replicas can change only with the append-only file. " + remedy;
+    return "the number of shards or replicas can change only with the append-only file. Start with appendonly yes";
   return {};
 }
 

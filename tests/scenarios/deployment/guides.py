@@ -83,17 +83,7 @@ def test_one_server(options):
 
 def test_set_up_persistence(options):
     with workplace(options) as (root, path):
-        follow("durability", "Set up persistence", PORT=free_port(), DATA=root, PATH=path)
-
-
-def test_turn_on_the_aof(options):
-    configuration = Path(temporary_directory(), "tessera.conf")
-    configuration.write_text("appendonly no\n")
-    server = Server(options.server, config_file=str(configuration)).start()
-    server.call("SET", "greeting", "hello")
-    follow("durability", "Turn on the AOF of a running server", PORT=server.port)
-    server.kill()
-    equal(server.start().call("GET", "greeting"), b"hello")
+        follow("durability", "Set up the AOF", PORT=free_port(), DATA=root, PATH=path)
 
 
 @pytest.mark.release

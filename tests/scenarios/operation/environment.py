@@ -253,42 +253,15 @@ def test_an_rdb_file_is_loaded_when_a_variable_turns_the_aof_on(options):
     equal(server.start().call("EXISTS", "old", "new"), 2)
 
 
-def test_an_rdb_file_that_is_newer_than_the_aof_is_kept(options):
-    def write(server, value):
-        server.call("SET", "k", value)
+def test_a_start_without_the_variable_in_between_loses_nothing(options):
+    directory = temporary_directory()
+    with_aof = {"REDIS_ARGS": "--appendonly yes"}
+    for count, variables in enumerate((with_aof, {}, with_aof, with_aof), 1):
+        server = start(options, variables, directory=directory)
+        equal(server.call("INCR", "starts"), count)
         server.call("SAVE")
         server.terminate()
-        for name in os.listdir(server.path("appendonlydir")):
-            os.utime(server.path("appendonlydir", name), (1e9, 1e9))
-
-    def backups():
-        return [name for name in os.listdir(directory) if name.startswith("dump.rdb.")]
-
-    directory = temporary_directory()
-    variables = {"REDIS_ARGS": "--appendonly yes"}
-    write(start(options, variables, directory=directory), "stale")
-    write(start(options, {}, directory=directory, appendonly="yes"), "stale")
-    equal(backups(), [], "an explicit option makes no backup")
-    write(start(options, {}, directory=directory), "fresh")  # as an older image, which ignored the variable
-
-    server = start(options, variables, directory=directory)
-    equal(server.call("GET", "k"), b"stale")
-    contains(server.log(), "It is kept as dump.rdb.before-aof")
-    write(server, "later")
-    equal(server.start().call("GET", "k"), b"later")
-    contains(server.log(), "It cannot be kept as dump.rdb.before-aof")
-    server.terminate()
-    equal(backups(), ["dump.rdb.before-aof"])
-
-    # The steps that the warning gives.
-    shutil.move(server.path("appendonlydir"), temporary_directory())
-    os.rename(server.path("dump.rdb.before-aof"), server.path("dump.rdb"))
-    equal(server.start().call("GET", "k"), b"fresh")
-    eventually(lambda: server.info()["aof_rewrite_in_progress"] == "0", 60, "the AOF is written")
-    server.terminate()
-    os.utime(server.path("dump.rdb"), (1e9, 1e9))
-    equal(server.start().call("GET", "k"), b"fresh")
-    equal(backups(), [], "an older RDB file needs no backup")
+    equal([name for name in os.listdir(directory) if "not-loaded" in name], [])
 
 
 @pytest.mark.threads

@@ -47,24 +47,6 @@ def file_with(text, name="redis.conf"):
     return path
 
 
-def test_an_aof_that_a_restart_does_not_load(options):
-    server = Server(options.server, save="3600 1").start()
-
-    def write_with_aof():
-        server.call("CONFIG", "SET", "appendonly", "yes")
-        eventually(lambda: server.client().pipeline([("INCR", "count"), ("WAITAOF", 1, 0, 2000)])[1][0] == 1, 60, "the AOF is complete")
-
-    write_with_aof()
-    server.call("SAVE")
-    server.kill()
-    expect_none(server.start())
-    write_with_aof()
-    server.kill()
-    expect_warning(options, server.start(), "appendonly is off", "restart with appendonly yes")
-    shutil.rmtree(server.path("appendonlydir"))
-    equal(warnings_of(server), "")
-
-
 def test_a_data_directory_that_is_not_writable(options):
     directory = temporary_directory()
     os.chmod(directory, 0o555)

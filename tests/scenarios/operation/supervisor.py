@@ -282,11 +282,13 @@ def test_replicas_with_tls_and_a_changed_password(options):
 def test_snapshots_alone_do_not_allow_a_change(options):
     cluster = Supervisor(options)
     cluster.start("--shards", 1, "--", "--appendonly", "no").wait_for_shape(1)
+    write_data(cluster.connect())
     cluster.stop()
-    cluster.start("--shards", 2, "--", "--appendonly", "no").ends_with(1, "Start with --shards 1 --replicas 0")
-    cluster.start("--shards", 1).ends_with(1, "would not load their RDB files")
+    cluster.start("--shards", 2, "--", "--appendonly", "no").ends_with(1, "Start with appendonly yes")
     cluster.start("--shards", 2, "--appendonly", "no", "--save", "").ends_with(1, "only with the append-only file")
     cluster.start("--shards", 1, "--appendonly", "no", "--dbfilename", "other.rdb").ends_with(1, "have other names")
+    cluster.start("--shards", 2).wait_for_shape(2)
+    check_data(cluster.connect())
 
 
 def test_a_start_that_would_not_load_the_data_is_refused(options):

@@ -112,28 +112,48 @@ def test_keys_that_expired_before_a_start_stay_gone(options):
     equal(server.start().call("EXISTS", "kept"), was_extended)
 
 
-@pytest.mark.parametrize("change", ["other", "same", "sent", "deleted"])
+@pytest.mark.parametrize("change", ["other", "same", "with its times", "sent", "deleted"])
 def test_the_rdb_file_can_be_replaced_after_a_crash(options, change):
     server = server_in(options.server)
     backup = os.path.join(temporary_directory(), "backup.rdb")
     write(server, "a")
     server.call("SAVE")
-    fetch_rdb(server, backup) if change == "sent" else shutil.copy(server.path("dump.rdb"), backup)
+    copy = shutil.copy2 if change == "with its times" else shutil.copy
+    fetch_rdb(server, backup) if change == "sent" else copy(server.path("dump.rdb"), backup)
     write(server, "b")
     if change == "other":
         server.call("SAVE")
     write(server, "c")
     server.kill()
     next_file_time()
-    os.remove(server.path("dump.rdb")) if change == "deleted" else shutil.copy(backup, server.path("dump.rdb"))
+    os.remove(server.path("dump.rdb")) if change == "deleted" else copy(backup, server.path("dump.rdb"))
     equal(prefixes(server.start()), "" if change == "deleted" else "a")
     write(server, "d")
     equal(prefixes(crash(server)), "d" if change == "deleted" else "ad")
-    if change in ("same", "sent"):
+    if change not in ("other", "deleted"):
         equal(prefixes(server_in(options.server, server.path("dump.rdb.incr.not-loaded"))), "abc")
 
 
-@pytest.mark.parametrize("command", ["cp -r . {}", "cp -a . {}", "cp * {}", "touch * && cp -a . {}", "chmod -R g+w .", "touch * .dump*"])
+def test_the_rdb_file_can_be_put_back_before_a_kill(options):
+    server = server_in(options.server)
+    write(server, "a")
+    server.call("SAVE")
+    backup = shutil.copy(server.path("dump.rdb"), temporary_directory())
+    next_file_time()
+    shutil.copy(backup, server.path("dump.rdb"))
+    next_file_time()
+    write(server, "b")
+    equal(prefixes(crash(server)), "a")
+
+
+def test_fetched_snapshots_leave_few_files(options):
+    server = server_in(options.server)
+    for _ in range(20):
+        fetch_rdb(server, os.path.join(temporary_directory(), "backup.rdb"))
+    eventually(lambda: len(log_files(server)) <= 17, 30, "a snapshot replaces the files")
+
+
+@pytest.mark.parametrize("command", ["chmod go= dump.rdb", "chmod -R +r .", "cp -r . {}", "cp -a . {}", "cp * {}", "touch * && cp -a . {}", "chmod -R g+w .", "touch * .dump*"])
 def test_a_copy_of_the_directory_has_all_writes(options, command):
     server = server_in(options.server)
     write(server, "a")
@@ -248,7 +268,7 @@ def test_a_second_server_runs_without_the_log(options):
     first = server_in(options.server)
     write(first, "a")
     second = server_in(options.server, first.directory)
-    equal((state(second), prefixes(second)), (("off", "another server uses the same dir and dbfilename"), "a"))
+    equal((state(second), prefixes(second)), (("off", "another server has used the same dir and dbfilename since the last save"), "a"))
     write(first, "b")
     equal(prefixes(crash(first)), "ab")
     equal(second.terminate(), 0)

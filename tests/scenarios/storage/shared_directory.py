@@ -234,7 +234,34 @@ def test_the_new_server_writes_the_aof_again_after_a_rewrite_by_the_old_one(opti
     new.kill()
     equal(keys(new.start()), ["early", "late", "new"])
     new.kill()
-    equal(keys(new.start(appenddirname="appendonlydir.not-loaded")), ["early", "old", "older"])
+    equal(keys(new.start(appenddirname="appendonlydir.replaced")), ["early", "old", "older"])
+
+
+def displaced_by_the_new_server(binary, **settings):
+    old, new = overlapping_servers(binary, **settings)
+    rewrite(new)
+    eventually(lambda: "writes no AOF for now" in old.log(), 30, "the old server notices the rewrite")
+    return old, new
+
+
+def test_a_last_write_of_the_old_server_does_not_displace_the_new_ones_aof(options):
+    old, new = displaced_by_the_new_server(options.server)
+    old.call("SET", "last", 1)
+    new.call("SET", "late", 1)
+    equal((old.terminate(), new.terminate(), keys(new.start())), (0, 0, ["early", "late", "new"]))
+
+
+@pytest.mark.parametrize("cause", ["rollback", "request", "size"])
+def test_the_old_server_makes_a_new_aof(options, cause):
+    old, new = displaced_by_the_new_server(options.server, auto_aof_rewrite_min_size="1mb")
+    if cause == "rollback":
+        equal(new.terminate(), 0)
+    if cause == "request":
+        rewrite(old)
+    eventually(lambda: old.call("SET", "late", "x" * (2 << 20 if cause == "size" else 1)) and old.info()["aof_rewrites"] != "0", 30, "it rewrites")
+    old.kill()
+    new.kill()
+    equal(keys(old.start()), ["early", "late", "old", "older"])
 
 
 def test_two_servers_keep_to_their_own_databases(options):
@@ -293,6 +320,17 @@ def test_a_replica_in_the_directory_of_its_primary_doubles_no_write(options, fil
         equal(primary.terminate(), 0)
         primary.start()
     equal((replica.terminate(), primary.terminate(), primary.start().call("GET", "count")), (0, 0, b"3"))
+
+
+def test_a_replica_in_the_directory_of_its_primary_leaves_no_copies(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0, **AOF, **SNAPSHOTS)
+    replica = Server(options.server, directory=primary.directory, replicaof=[primary.host, primary.port], **AOF, **SNAPSHOTS)
+    for count in (1, 2, 3):
+        with primary.start().client() as client:
+            replica.start()
+            equal((client("INCR", "count"), client("WAIT", 1, 30_000)), (count, 1))
+        equal((primary.terminate(), replica.terminate()), (0, 0))
+    equal(kept_files(primary.directory), [])
 
 
 def test_a_replica_does_not_replace_the_aof_of_its_primary(options):

@@ -22,6 +22,11 @@ def run_once(binary, directory, settings, prefix, ending=Server.terminate):
     return found
 
 
+def lasting_files(directory):
+    """Without the one that the next of its kind replaces."""
+    return [name for name in data_files(directory) if name != "dump.rdb.replaced"]
+
+
 def rdb_of(binary, prefix):
     directory = temporary_directory()
     run_once(binary, directory, DEFAULTS, prefix)
@@ -38,7 +43,7 @@ def test_the_aof_can_be_turned_on_and_off_between_starts(options, aof, ending):
     for settings, prefix in zip((aof, DEFAULTS, aof, SNAPSHOTS, aof, aof), "bcdefg"):
         equal(run_once(options.server, directory, settings, prefix, Server.terminate if settings is SNAPSHOTS else ending), expected, settings)
         expected += prefix
-    equal(data_files(directory), ["appendonlydir", "dump.rdb"])
+    equal(lasting_files(directory), ["appendonlydir", "dump.rdb"])
 
 
 @pytest.mark.parametrize("settings", [DEFAULTS, SNAPSHOTS, NOTHING], ids=str)
@@ -124,6 +129,41 @@ def test_a_backup_is_restored_as_with_redis(options, backup):
     equal(prefixes(server.start(appenddirname="appendonlydir.not-loaded")), "ab")
 
 
+def test_the_snapshot_is_kept_when_the_aof_is_loaded_against_the_configuration(options):
+    server = server_in(options.server, settings=AOF)
+    write(server, "a")
+    server.call("SAVE")
+    server.call("FLUSHDB")
+    server.kill()
+    equal((prefixes(server.start(appendonly="no")), server.terminate()), ("", 0))
+    equal(prefixes(server.start(dbfilename="dump.rdb.replaced")), "a")
+
+
+def test_an_aof_that_is_put_back_is_loaded(options):
+    directory, backup = temporary_directory(), os.path.join(temporary_directory(), "backup")
+    run_once(options.server, directory, AOF, "a")
+    shutil.copytree(os.path.join(directory, "appendonlydir"), backup)
+    run_once(options.server, directory, DEFAULTS, "b")
+    shutil.copytree(backup, os.path.join(directory, "appendonlydir"), copy_function=shutil.copyfile, dirs_exist_ok=True)
+    equal(run_once(options.server, directory, AOF, "c"), "a")
+    equal(prefixes(server_in(options.server, directory, dbfilename="dump.rdb.not-loaded", appenddirname="none")), "ab")
+
+
+@pytest.mark.parametrize("settings", [DEFAULTS, SNAPSHOTS], ids=str)
+def test_rewrites_without_appendonly_leave_one_aof(options, settings):
+    server = server_in(options.server, settings=settings)
+    for prefix in "abc":
+        server.call("SAVE")
+        server.call("BGREWRITEAOF")
+        until_rewritten(server)
+        next_file_time()
+        write(server, prefix)
+        server.kill()
+        server.start(**AOF if prefix == "c" else {})
+    equal(prefixes(server), "abc" if settings is DEFAULTS else "")
+    assert "appendonlydir.not-loaded" not in data_files(server.directory)
+
+
 @ENDINGS
 def test_a_snapshot_that_a_script_has_fetched_is_no_instruction(options, ending):
     server = server_in(options.server, settings=ONLY_AOF)
@@ -135,7 +175,7 @@ def test_a_snapshot_that_a_script_has_fetched_is_no_instruction(options, ending)
     ending(server)
     equal(run_once(options.server, server.directory, ONLY_AOF, "b", ending), "")
     equal(run_once(options.server, server.directory, DEFAULTS, "c"), "b")
-    equal(data_files(server.directory), ["appendonlydir", "dump.rdb"])
+    equal(lasting_files(server.directory), ["appendonlydir", "dump.rdb"])
 
 
 @pytest.mark.parametrize("ours, theirs", [(AOF, AOF), (DEFAULTS, ONLY_AOF), (AOF, DEFAULTS), (DEFAULTS, DEFAULTS)], ids=str)
@@ -156,7 +196,7 @@ def test_file_times_decide_nothing(options, last):
     copy = shutil.copytree(directory, os.path.join(temporary_directory(), "copy"), copy_function=shutil.copyfile)
     os.utime(os.path.join(copy, "dump.rdb"), (0, 0) if last is DEFAULTS else None)
     equal(run_once(options.server, copy, first, "c"), "ab")
-    equal(data_files(copy), ["appendonlydir", "dump.rdb"])
+    equal(lasting_files(copy), ["appendonlydir", "dump.rdb"])
 
 
 def test_a_start_without_appendonly_does_not_outrank_an_aof_that_it_has_not_read(options):
