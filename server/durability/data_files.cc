@@ -272,9 +272,6 @@ void DataFiles::SetAppendOnly(bool on) {
   const std::scoped_lock lock(mutex_);
   appends_ = on;
   has_yielded_as_replica_ &= on;
-  if (on || record_.aof != DataRecord::Aof::kCurrent) return;
-  record_.aof = DataRecord::Aof::kLeft;
-  WriteRecord();
 }
 
 void DataFiles::NoteClosedAof() {
@@ -283,6 +280,8 @@ void DataFiles::NoteClosedAof() {
   has_written_aof_ = false;
   const AofFiles aof = IdentifyAof();
   read_aof_ = aof.base.id == record_.aof_base.id ? aof.digest : std::string();
+  if (record_.aof == DataRecord::Aof::kCurrent) record_.aof = DataRecord::Aof::kLeft;
+  WriteRecord();
 }
 
 void DataFiles::ForgetAof(bool as_replica) {

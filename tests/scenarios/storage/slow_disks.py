@@ -340,11 +340,11 @@ def test_a_server_with_a_hung_disk_can_be_stopped(options, disks, call):
 def test_a_write_that_hangs_in_a_closed_file_is_noticed(options, disks):
     server = standalone(options, disks, cluster_node_timeout=60_000)
     disks.slow_down(server, write_s=HUNG)
-    with server.client(timeout_s=60) as client, server.client() as operator:
+    with server.client(timeout_s=60) as client:
         client.send("SET", "k", 1)
         wait_for_call(disks, server)
         server.call("CONFIG", "SET", "appendonly", "no")
-        operator.send("CONFIG", "SET", "appendonly", "yes", "cluster-node-timeout", 500)
+        server.call("CONFIG", "SET", "appendonly", "yes", "cluster-node-timeout", 500)
         eventually(lambda: server.info("persistence")["disk_stalled"] == "1", 60, "the server reports its disk")
         assert server.client(timeout_s=60)("SET", "k", 2).code in ("MISCONF", "UNCOMMITTED")
 
