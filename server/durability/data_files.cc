@@ -263,7 +263,8 @@ bool DataFiles::ChangeAofLock(AofLock change) {
   if (!IsAtHome()) return true;
   const bool was_held = aof_lock_.is_held();
   if (change == AofLock::kTest || change == AofLock::kTake) aof_lock_.TryLock();
-  if (change == AofLock::kTake && !was_held && aof_lock_.is_held()) aof_lock_.Write(dbfilename_ + "\n");
+  const std::string holder = dbfilename_ + "\n";
+  if (change == AofLock::kTake && aof_lock_.is_held() && aof_lock_.Read() != holder) aof_lock_.Write(holder);
   if (change == AofLock::kRelease || (change == AofLock::kTest && !was_held)) aof_lock_.Release();
   return !aof_lock_.is_taken();
 }
