@@ -204,7 +204,8 @@ int main(int argc, char** argv) {
   for (const auto& warning : tessera::config::OptionWarnings(config)) warnings.push_back(warning.text);
   for (const std::string& warning : warnings) tessera::log::Warning("Configuration: {}", warning);
 
-  tessera::DataFiles files;
+  tessera::persistence::PosixFileSystem volume;
+  tessera::DataFiles files(volume);
   if (const tessera::Error error = files.Prepare(options.mutable_config())) {
     tessera::log::Warning("{}. Exiting.", error.text());
     return 1;

@@ -47,7 +47,7 @@ Status AofIncrement::Append(std::string_view bytes) {
 
 void AofIncrement::Seal() {
   // The next append notices a disk that refuses, and the line is tried again then.
-  if (torn_bytes_ == 0 && !is_sealed()) static_cast<void>(WriteSum());
+  if (failed_bytes_ == 0 && !is_sealed()) static_cast<void>(WriteSum());
 }
 
 Status AofIncrement::HandOverTo(AofIncrement& next) {
@@ -72,7 +72,7 @@ Status AofIncrement::CheckExists() {
 
 bool AofIncrement::NoticeOtherWriter() {
   const Result<uint64_t> size = file_->Size();
-  if (!size.ok() || *size <= bytes_ + torn_bytes_) return false;
+  if (!size.ok() || *size <= bytes_ + failed_bytes_) return false;
   bytes_ = *size - torn_bytes_;
   sum_ = AofSum(bytes_);
   sum_begun_ = false;
@@ -83,6 +83,7 @@ Status AofIncrement::Write(std::string_view bytes) {
   for (std::string_view rest = bytes; !rest.empty();) {
     const Result<size_t> count = file_->Write(rest);
     if (!count.ok()) {
+      failed_bytes_ = bytes.size();
       torn_bytes_ = bytes.size() - rest.size();
       static_cast<void>(RepairTail());  // or before the next write
       return count.status();
@@ -101,11 +102,12 @@ Status AofIncrement::WriteSum() {
 }
 
 Status AofIncrement::RepairTail() {
-  if (torn_bytes_ == 0) return {};
-  // Another server may have appended, so the size is not known here.
-  const Result<uint64_t> size = file_->Size();
+  if (failed_bytes_ == 0) return {};
+  NoticeOtherWriter();
+  // A call that fails may have written bytes too. Beside another server, only the bytes that it has reported are known.
+  const Result<uint64_t> size = has_other_writer_ ? file_->Size() : bytes_ + torn_bytes_;
   Status status = size.ok() ? file_->Truncate(*size - std::min(*size, torn_bytes_)) : size.status();
-  if (status.ok()) torn_bytes_ = 0;
+  if (status.ok()) failed_bytes_ = torn_bytes_ = 0;
   return status;
 }
 

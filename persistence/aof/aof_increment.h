@@ -55,7 +55,8 @@ class AofIncrement {
   std::string path_;
   uint64_t bytes_;
   uint64_t sum_every_bytes_;
-  uint64_t torn_bytes_ = 0;  // of a failed write, at the end of the file
+  uint64_t failed_bytes_ = 0;  // of a write whose remains may be at the end of the file
+  uint64_t torn_bytes_ = 0;    // those of them that are known to be there
   bool has_other_writer_ = false;
   AofSum sum_;
   bool sum_begun_;          // otherwise a line must first say that nothing is known of the bytes before it

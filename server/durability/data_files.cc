@@ -11,6 +11,7 @@
 #include "persistence/aof/crash_log_files.h"
 #include "persistence/aof/recovery.h"
 #include "persistence/crc64.h"
+#include "persistence/files/posix_file_system.h"
 #include "persistence/rdb/rdb_id.h"
 #include "server/durability/append_only_file.h"
 #include "server/durability/aside_files.h"
@@ -67,13 +68,13 @@ Error DataFiles::Prepare(config::Config& config) {
   dbfilename_ = config.dbfilename;
   working_directory_ = std::filesystem::current_path(error);
   rdb_path_ = persistence::JoinPath(working_directory_, dbfilename_);
-  aof_ = AppendOnlyFile::PathsOf(config);
   if (aof_lock_.is_held()) aof_lock_.Write(dbfilename_ + "\n");
-  return FinishOldTakeover(aof_).text();
+  return FinishOldTakeover(AppendOnlyFile::PathsOf(config)).text();
 }
 
-FoundFiles DataFiles::Find() {
+FoundFiles DataFiles::Find(persistence::AofPaths aof_paths) {
   const std::scoped_lock lock(mutex_);
+  aof_ = std::move(aof_paths);
   // A start that fails must leave a new directory as it was.
   const FileStamp stamp = StatDataFile(record_file_.path()).stamp;
   if (stamp != FileStamp()) record_file_.TryLock();
@@ -221,7 +222,7 @@ persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);
   WriteRecord();  // a crash may leave either file
-  persistence::Status status = PosixFileSystem::Rename(from, dbfilename_);
+  persistence::Status status = volume_.Rename(from, dbfilename_);
   record_.rdbs.pop_back();
   if (status.ok()) {
     // The new name has changed the file's times, and on some volumes also its inode.
@@ -318,10 +319,10 @@ void DataFiles::KeepUnreadAof() {
 persistence::Status DataFiles::Rename(const std::string& from, const std::string& to) {
   const bool is_rdb = to == dbfilename_ && MakerOfTemporaryImage(from) != 0;
   const bool is_base = from == aof_.UnfinishedBase();
-  if (!(is_rdb || is_base || to == aof_.Manifest()) || !IsAtHome()) return PosixFileSystem::Rename(from, to);
+  if (!(is_rdb || is_base || to == aof_.Manifest()) || !IsAtHome()) return volume_.Rename(from, to);
   const std::scoped_lock lock(mutex_);
   if (is_rdb) return ReplaceRdb(from);
-  persistence::Status status = PosixFileSystem::Rename(from, to);
+  persistence::Status status = volume_.Rename(from, to);
   if (!status.ok() || !std::exchange(has_new_base_, is_base) || is_base) return status;
   has_written_aof_ = true;
   snapshot_replaces_aof_ = has_yielded_as_replica_ = false;

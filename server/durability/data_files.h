@@ -9,12 +9,14 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "persistence/aof/aof_log.h"
-#include "persistence/files/posix_file_system.h"
+#include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/config/config.h"
 #include "server/durability/data_record.h"
@@ -25,15 +27,18 @@ namespace tessera {
 // All but the ID. The times are by the clock of the volume, and 0 if the file is missing.
 DataFile StatDataFile(const std::string& path);
 
-class DataFiles final : public persistence::PosixFileSystem {
+class DataFiles final : public persistence::FileSystem {
  public:
+  // Without Prepare, it keeps no record, and only passes the calls on to `volume`.
+  explicit DataFiles(persistence::FileSystem& volume) : volume_(volume) {}
+
   // ---- start and stop
   // Chooses the names of the files (node_file_names.h). The process must be in dir. An error must stop the start.
   Error Prepare(config::Config& config);
   const std::string& rdb_path() const { return rdb_path_; }  // absolute
   // Whether dir and dbfilename are those of the start. It does not block.
   bool IsHome(const config::Config& config) const { return config.dir == dir_ && config.dbfilename == dbfilename_; }
-  FoundFiles Find();
+  FoundFiles Find(persistence::AofPaths aof_paths);
   struct Loaded {
     bool rdb = false, aof = false;
     bool continues_aof = false;
@@ -69,7 +74,21 @@ class DataFiles final : public persistence::PosixFileSystem {
   // Call it before a new AOF replaces the one that is there.
   void KeepUnreadAof();
 
-  persistence::Status Rename(const std::string& from, const std::string& to) override;
+  // ---- FileSystem
+  using Status = persistence::Status;
+  template <typename T>
+  using Result = persistence::Result<T>;
+  Status Rename(const std::string& from, const std::string& to) override;
+  Result<std::unique_ptr<persistence::File>> Open(const std::string& path, persistence::OpenMode mode) override {
+    return volume_.Open(path, mode);
+  }
+  Status SyncDirectory(const std::string& directory) override { return volume_.SyncDirectory(directory); }
+  Status Exchange(const std::string& one, const std::string& other) override { return volume_.Exchange(one, other); }
+  Status Remove(const std::string& path) override { return volume_.Remove(path); }
+  Result<std::vector<std::string>> List(const std::string& directory) override { return volume_.List(directory); }
+  Result<uint64_t> FileSize(const std::string& path) override { return volume_.FileSize(path); }
+  Status MakeDirectory(const std::string& directory) override { return volume_.MakeDirectory(directory); }
+  Result<std::unique_ptr<persistence::FileLock>> Lock(const std::string& path) override { return volume_.Lock(path); }
 
  private:
   const DataFile& PresentRdb();
@@ -86,6 +105,7 @@ class DataFiles final : public persistence::PosixFileSystem {
   persistence::Status ReplaceRdb(const std::string& from);
   void WriteRecord();
 
+  persistence::FileSystem& volume_;
   std::string dir_, dbfilename_, rdb_path_, working_directory_;
   persistence::AofPaths aof_;
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "persistence/files/posix_file_system.h"
 #include "server/all_types.h"
 #include "server/config/options.h"
 #include "server/parts.h"
@@ -21,7 +22,8 @@ struct LocalServer {
   uint64_t IndexBytes();
 
   config::Options options{AllOptionsWithTypes()};
-  DataFiles files;
+  persistence::PosixFileSystem volume;
+  DataFiles files{volume};
   Parts parts;
   Session session{parts.clients.NextId()}, loader{parts.clients.NextId(), SessionKind::kLoader};
 };

@@ -222,6 +222,7 @@ TEST(RewrittenText, KeepsCommentsAndOrder) {
   config.dir = "/data";
   config.port = 7911;
   config.save = {{900, 1}};
+  config.states_persistence = true;
   config.maxclients = 6000;
   config.rename_commands = {{"KEYS", ""}};
   config.client_output_buffer_limit[kClientPubSub] = {1, 2, 3};

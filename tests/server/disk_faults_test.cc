@@ -25,7 +25,7 @@ class CountingServer {
   explicit CountingServer(persistence::FileSystem& disk, config::AppendFsync policy = config::AppendFsync::kAlways)
       : server_({.hash_seed = 1, .arena_bytes_max = size_t{1} << 26}, &disk) {
     config::Config& config = server_.options.mutable_config();
-    config.appendonly = true;
+    config.appendonly = config.states_persistence = true;
     config.appendfsync = policy;
     config.save = {{1, 1}};
     log::SetLevel(static_cast<log::Level>(config::LogLevel::kNothing));
@@ -35,7 +35,7 @@ class CountingServer {
 
   std::string Start() {
     Error error = server_.durability.LoadAtStart();
-    if (!error) error = server_.durability.StartAppendOnly();
+    if (!error) error = server_.durability.StartWriting();
     if (!error) counted_ = promised_ = Read();
     return error.text();
   }
@@ -73,7 +73,7 @@ class CountingServer {
     server_.now_ms += ms;
     server_.loop.Post([] {});  // a turn that does not sleep, for a new reading of the clock
     server_.loop.RunUntil([turns = 0]() mutable { return turns++ > 0; });
-    server_.durability.Cron();
+    server_.durability.Cron(/*is_link_up=*/false);
     Settle();
   }
   void Life() {

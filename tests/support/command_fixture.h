@@ -36,8 +36,11 @@ inline std::string Drain(Session& session) {
 
 // What the parts are built from.
 struct FixtureInputs {
+  explicit FixtureInputs(persistence::FileSystem* other) : data_files(other != nullptr ? *other : files) {}
+
   config::Options options{AllOptionsWithTypes()};
   persistence::MemoryFileSystem files;
+  DataFiles data_files;
 };
 
 class CommandFixture : public FixtureInputs, public Parts, private StreamSink {
@@ -47,7 +50,7 @@ class CommandFixture : public FixtureInputs, public Parts, private StreamSink {
   explicit CommandFixture(const store::KeyspaceOptions& keyspace_options = {.hash_seed = 1,
                                                                             .arena_bytes_max = size_t{1} << 30},
                           persistence::FileSystem* file_system = nullptr)
-      : Parts(options, file_system != nullptr ? *file_system : files, keyspace_options), session(clients.NextId()) {
+      : FixtureInputs(file_system), Parts(options, data_files, keyspace_options), session(clients.NextId()) {
     stream.AddSink(*this);
     clients.Add(session);
     permissions.LogOut(session);
