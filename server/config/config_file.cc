@@ -64,6 +64,8 @@ std::vector<std::string> Expanded(const std::string& pattern) {
   return paths;
 }
 
+constexpr char kCommandLineSource[] = "command line";
+
 class Loader {
  public:
   Loader(Options& options, const LoadHooks& hooks)
@@ -173,7 +175,8 @@ class Loader {
   enum class Origin : uint8_t {
     kFile,       // the configuration file, above the signature of CONFIG REWRITE
     kRewritten,  // the configuration file, below that signature
-    kExternal,   // any other source, which CONFIG REWRITE cannot edit
+    kExternal,   // an included file or a variable, which CONFIG REWRITE cannot edit
+    kCommandLine,
   };
   struct UserDefinition {
     UserLine user;
@@ -265,13 +268,17 @@ class Loader {
     return {};
   }
 
-  // A user is defined once, except that a rewritten line overrides an external one.
+  // A user is defined once, except that a rewritten line overrides an external one, and yields to the command line.
   std::string AddUser(Words words, std::string_view line) {
     Origin origin = place_.below_signature ? Origin::kRewritten : Origin::kFile;
     if (place_.source != options_.config_file()) origin = Origin::kExternal;
+    if (place_.source == kCommandLineSource) origin = Origin::kCommandLine;
+    std::erase_if(users_, [&](const UserDefinition& other) {
+      return origin == Origin::kCommandLine && other.origin == Origin::kRewritten && other.user.name == words[0];
+    });
     const auto conflicts = [&](const UserDefinition& other) {
-      return other.user.name == words[0] &&
-             (other.origin == origin || other.origin == Origin::kFile || origin == Origin::kFile);
+      const auto one_is = [&](Origin kind) { return origin == kind || other.origin == kind; };
+      return other.user.name == words[0] && !(one_is(Origin::kRewritten) && one_is(Origin::kExternal));
     };
     if (std::ranges::any_of(users_, conflicts))
       return fmt::format(
@@ -466,7 +473,7 @@ std::optional<LoadFault> LoadConfig(Options& options, const CommandLine& command
     if ((fault = loader.LoadText("standard input", text, 1))) return fault;
     newlines += static_cast<int>(std::count(text.begin(), text.end(), '\n'));
   }
-  if ((fault = loader.LoadText("command line", command_line.directives, newlines + 2))) return fault;
+  if ((fault = loader.LoadText(kCommandLineSource, command_line.directives, newlines + 2))) return fault;
   for (const auto& [source, text] : command_line.after_arguments)
     if ((fault = loader.LoadText(source, text, 1))) return fault;
   loader.SkipMissingCommands();

@@ -87,7 +87,7 @@ class Options {
   void NoteBuiltInModule(std::string line) { built_in_modules_.push_back(std::move(line)); }
   const std::vector<std::string>& built_in_modules() const { return built_in_modules_; }
 
-  // The `user` lines from outside the configuration file: from included files or the command line, for example.
+  // The `user` lines from included files and variables.
   void NoteExternalUser(UserLine user) { external_users_.push_back(std::move(user)); }
   const std::vector<UserLine>& external_users() const { return external_users_; }
 

@@ -315,10 +315,10 @@ def test_rewrite_with_users_from_an_included_file_and_the_command_line(options, 
         equal(server.start().call("ACL", "LIST"), users)
         return sorted(line.split()[1] for line in Path(server.config_file).read_text().splitlines() if line.startswith("user "))
 
-    equal(rewrite_and_restart(), ["zoe"])
+    equal(rewrite_and_restart(), ["argument", "zoe"])
     server.call("ACL", "SETUSER", "changed", "resetpass", ">b")
     server.call("ACL", "SETUSER", "default", "allchannels")
-    equal(server.call("ACL", "DELUSER", "gone", "zoe", "argument"), 3)
+    equal(server.call("ACL", "DELUSER", "gone", "zoe"), 2)
     for _ in range(2):
         equal(rewrite_and_restart(), ["argument", "changed", "default", "gone"])
     contains(server.log(), "the user 'changed' is ignored")
