@@ -204,6 +204,7 @@ void RunningScript::WhileSuspended(const std::function<void()>& wait) {
 int64_t RunningScript::time_us() {
   if (!active()) return 0;
   if (time_us_ == 0) time_us_ = UnixUs() - (MonotonicUs() - began_us_);
+  if (busy_) time_us_ = UnixUs();  // as in Redis; otherwise a script that waits for the clock would never end
   return caller_->draws != nullptr ? caller_->draws->TimeUs(time_us_) : time_us_;
 }
 

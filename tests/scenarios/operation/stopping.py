@@ -65,7 +65,8 @@ def test_a_second_sigint_does_not_wait_for_the_script(options):
 
 @pytest.mark.parametrize("twice", [False, pytest.param(True, marks=pytest.mark.extended)])
 def test_a_script_that_has_written_outlasts_the_shutdown_timeout_and_all_is_saved(options, twice):
-    script = "redis.call('set', 'first', 1) local t = os.clock() while os.clock() - t < 1.3 do end redis.call('set', 'last', 1)"
+    script = """local function now() local t = redis.call('time') return t[1] + t[2] / 1e6 end
+        redis.call('set', 'first', 1) local began = now() while now() - began < 1.3 do end redis.call('set', 'last', 1)"""
     server = busy_server(options, save="3600 1", shutdown_timeout=0)
     with start_script(server, ("EVAL", script, 0)):
         send_sigterm(server)
