@@ -35,6 +35,14 @@ DataFile IdentifyRdb(const std::string& path) {
   return rdb;
 }
 
+// See DataFile::WasWrittenSince. Not every volume can do this.
+void ReserveBeyondEnd(persistence::FileSystem& volume, const std::string& path) {
+  constexpr uint64_t kBytes = 16 << 10;
+  const auto file = volume.Open(path, persistence::OpenMode::kOverwrite);
+  const auto size = file.ok() ? (*file)->Size() : file.status();
+  if (size.ok()) static_cast<void>((*file)->Reserve(*size + kBytes));
+}
+
 // Without room for the next save and the next rewrite, the server would refuse writes.
 persistence::Status CheckRoomToKeep(uint64_t bytes, const std::string& name) {
   std::error_code error;
@@ -55,7 +63,7 @@ DataFile StatDataFile(const std::string& path) {
   return {.id = {},
           .stamp = {.inode = file.st_ino, .modified_ns = Nanoseconds(file.st_mtim)},
           .changed_ns = Nanoseconds(file.st_ctim),
-          .attributes = fmt::format("{}:{}:{:o}:{}", file.st_uid, file.st_gid, file.st_mode, file.st_nlink)};
+          .allocated_bytes = static_cast<uint64_t>(file.st_blocks) * S_BLKSIZE};
 }
 
 // ---- start and stop
@@ -64,6 +72,7 @@ Error DataFiles::Prepare(config::Config& config) {
   RemoveLeftImages(*this, ".");
   if (Error error = ChooseNodeFileNames(config, record_file_, aof_lock_)) return error;
   std::error_code error;
+  may_have_crash_log_ = !config.states_persistence;
   dir_ = config.dir;
   dbfilename_ = config.dbfilename;
   working_directory_ = std::filesystem::current_path(error);
@@ -178,8 +187,8 @@ std::optional<DataFiles::State> DataFiles::Look(bool waits) {
   const auto lock = waits ? std::unique_lock(mutex_) : std::unique_lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return std::nullopt;
   const DataFile& rdb = PresentRdb();
-  const bool has_own_stamp = std::ranges::count(record_.rdbs, rdb.stamp, &DataFile::stamp) != 0;
-  if (IsOwn(rdb) && (has_own_stamp || rdb.id == record_.sent_rdb) && record_.rdbs != std::vector{rdb}) {
+  const bool is_unwritten = record_.rdbs.size() == 1 && !rdb.WasWrittenSince(record_.rdbs.front());
+  if (IsOwn(rdb) && (is_unwritten || rdb.id == record_.sent_rdb) && record_.rdbs != std::vector{rdb}) {
     record_.rdbs = {rdb};
     WriteRecord();
   }
@@ -219,6 +228,7 @@ void DataFiles::KeepUnreadRdb() {
 persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   record_file_.TryLock();
   KeepUnreadRdb();
+  if (may_have_crash_log_) ReserveBeyondEnd(volume_, from);
   const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);
   WriteRecord();  // a crash may leave either file

@@ -108,6 +108,7 @@ class DataFiles final : public persistence::FileSystem {
   persistence::FileSystem& volume_;
   std::string dir_, dbfilename_, rdb_path_, working_directory_;
   persistence::AofPaths aof_;
+  bool may_have_crash_log_ = false;
 
   std::mutex mutex_;  // for all that follows
   LockedFile record_file_, aof_lock_;

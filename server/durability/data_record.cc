@@ -23,15 +23,16 @@ FileStamp ParseStamp(std::string_view inode, std::string_view modified_ns) {
 
 DataFile ParseDataFile(const std::vector<std::string_view>& fields) {
   DataFile file = {.id = std::string(fields[1] == kNoRdbId ? "" : fields[1]),
-                   .stamp = ParseStamp(fields[2], fields[3]),
-                   .attributes = std::string(fields.back())};
-  if (!cluster::ParseNumber(fields[4], file.changed_ns)) file.changed_ns = 0;
+                   .stamp = ParseStamp(fields[2], fields[3])};
+  const bool is_valid =
+      cluster::ParseNumber(fields[4], file.changed_ns) && cluster::ParseNumber(fields.back(), file.allocated_bytes);
+  if (!is_valid) file.allocated_bytes = 0;
   return file;
 }
 
 std::string FormatDataFile(const DataFile& file) {
   return fmt::format("{} {} {} {} {}", file.exists() ? file.id : kNoRdbId, file.stamp.inode, file.stamp.modified_ns,
-                     file.changed_ns, file.attributes);
+                     file.changed_ns, file.allocated_bytes);
 }
 
 }  // namespace
@@ -84,15 +85,14 @@ FoundFiles::Source FoundFiles::Choose(bool appendonly, bool has_save_points) con
   return appendonly || (IsRdbInAof() && is_aof_wanted) ? Source::kAof : Source::kRdb;
 }
 
-const DataFile* FoundFiles::RecordedRdb() const {
-  const auto own = std::ranges::find_if(record.rdbs, [this](const DataFile& file) { return IsSame(file, rdb); });
-  return own == record.rdbs.end() ? nullptr : &*own;
+bool FoundFiles::IsRdbRecorded() const {
+  return std::ranges::any_of(record.rdbs, [this](const DataFile& own) { return IsSame(rdb, own); });
 }
 
 bool FoundFiles::IsRdbKnown() const {
   // `redis-cli --rdb` may write into the directory of the running server.
   const bool came_while_running = rdb.changed_ns <= aof_changed_ns || rdb.id == record.stopped_rdb;
-  return RecordedRdb() != nullptr || (rdb.exists() && rdb.id == record.sent_rdb && came_while_running);
+  return IsRdbRecorded() || (rdb.exists() && rdb.id == record.sent_rdb && came_while_running);
 }
 
 bool FoundFiles::IsRdbInAof() const {
@@ -101,13 +101,8 @@ bool FoundFiles::IsRdbInAof() const {
 }
 
 bool FoundFiles::IsRdbPutBack(const DataFile& log) const {
-  if (is_copy) return false;
-  const DataFile* own = RecordedRdb();
-  const bool has_changed_last = rdb.changed_ns > log.changed_ns;
-  if (own == nullptr) return rdb.id != record.sent_rdb || has_changed_last;
-  // `cp -p` keeps the stamp. So does a chown, but that gives other attributes, or covers the whole directory.
-  const bool is_log_untouched = log.changed_ns == log.stamp.modified_ns;
-  return has_changed_last && rdb.changed_ns != own->changed_ns && rdb.attributes == own->attributes && is_log_untouched;
+  const bool is_fetched = rdb.id == record.sent_rdb && rdb.changed_ns <= log.changed_ns;
+  return !is_copy && !IsRdbRecorded() && !is_fetched;
 }
 
 bool FoundFiles::IsRdbForEmptyServer(bool is_aof_unused) const {

@@ -22,8 +22,13 @@ struct DataFile {
   std::string id;  // see persistence/rdb/rdb_id.h; empty if there is no file
   FileStamp stamp;
   int64_t changed_ns = 0;  // when it or its attributes last changed
-  std::string attributes;  // its owner, mode and number of links
+  uint64_t allocated_bytes = 0;
   bool exists() const { return !id.empty(); }
+  // `cp -p` of an earlier copy keeps the stamp, as a chown does. But it frees the space that a save has reserved beyond
+  // the file's end.
+  bool WasWrittenSince(const DataFile& earlier) const {
+    return stamp != earlier.stamp || (changed_ns != earlier.changed_ns && allocated_bytes < earlier.allocated_bytes);
+  }
   bool operator==(const DataFile&) const = default;
 };
 
@@ -59,8 +64,8 @@ struct FoundFiles {
   enum class Source : uint8_t { kRdb, kAof };
 
   Source Choose(bool appendonly, bool has_save_points) const;
-  bool IsSame(const DataFile& one, const DataFile& other) const {
-    return one.id == other.id && (is_copy || one.stamp == other.stamp);
+  bool IsSame(const DataFile& found, const DataFile& recorded) const {
+    return found.id == recorded.id && (is_copy || !found.WasWrittenSince(recorded));
   }
   // Whether the RDB file is as the last run has left it. That run may have left none.
   bool IsRdbKnown() const;
@@ -82,7 +87,7 @@ struct FoundFiles {
 
  private:
   bool IsAofOutdated() const { return rdb.exists() && aof == record.outdated_aof; }
-  const DataFile* RecordedRdb() const;
+  bool IsRdbRecorded() const;
 };
 
 }  // namespace tessera

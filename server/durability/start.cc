@@ -92,6 +92,10 @@ void Durability::FindCrashLog() {
     start_->unloaded_log = std::move(*plan);
     return;
   }
+  log::Notice(
+      "The {} writes of the crash log are loaded after {}. To return to that file alone, send "
+      "SHUTDOWN NOSAVE, and start the server again",
+      plan->writes, config_.dbfilename);
   if (plan->is_damaged)
     log::Warning("The crash log is damaged or has a gap after byte {} of {}. Later writes are not loaded",
                  plan->files.back().bytes, plan->files.back().path);

@@ -127,6 +127,7 @@ def test_the_rdb_file_can_be_replaced_after_a_crash(options, change):
     server.kill()
     next_file_time()
     os.remove(server.path("dump.rdb")) if change == "deleted" else copy(backup, server.path("dump.rdb"))
+    run(["chmod", "-R", "+r", server.directory])
     equal(prefixes(server.start()), "" if change == "deleted" else "a")
     write(server, "d")
     equal(prefixes(crash(server)), "d" if change == "deleted" else "ad")
@@ -153,7 +154,7 @@ def test_fetched_snapshots_leave_few_files(options):
     eventually(lambda: len(log_files(server)) <= 17, 30, "a snapshot replaces the files")
 
 
-@pytest.mark.parametrize("command", ["chmod go= dump.rdb", "chmod -R +r .", "cp -r . {}", "cp -a . {}", "cp * {}", "touch * && cp -a . {}", "chmod -R g+w .", "touch * .dump*"])
+@pytest.mark.parametrize("command", ["chmod go= dump.rdb", "ln dump.rdb link && rm link", "chmod -R +r .", "cp -r . {}", "cp -a . {}", "cp * {}", "touch * && cp -a . {}", "chmod -R g+w .", "touch * .dump*"])
 def test_a_copy_of_the_directory_has_all_writes(options, command):
     server = server_in(options.server)
     write(server, "a")
