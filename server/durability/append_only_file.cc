@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "persistence/aof/recovery.h"
 #include "protocol/request_writer.h"
 #include "server/base/clock.h"
 #include "server/config/config.h"

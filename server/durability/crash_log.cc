@@ -54,7 +54,10 @@ void CrashLog::Start(const persistence::CrashLogPlan& loaded) {
 void CrashLog::ContinueLoaded(const persistence::CrashLogPlan& loaded, const std::string& rdb_id,
                               int64_t expired_at_ms) {
   if (!Attach()) return;
-  if (loaded.files.empty()) return AddSnapshot(rdb_id, expired_at_ms);
+  if (loaded.files.empty()) {
+    files_.MarkLoadedRdb();
+    return AddSnapshot(rdb_id, expired_at_ms);
+  }
   snapshots_.push_back({.id = rdb_id, .file = loaded.first, .logged = 0});
   logged_ = loaded.bytes;
   logged_max_ += loaded.bytes;

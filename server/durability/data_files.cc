@@ -38,9 +38,12 @@ DataFile IdentifyRdb(const std::string& path) {
 // See DataFile::WasWrittenSince. Not every volume can do this.
 void ReserveBeyondEnd(persistence::FileSystem& volume, const std::string& path) {
   constexpr uint64_t kBytes = 16 << 10;
+  std::error_code error;
+  const auto modified = std::filesystem::last_write_time(path, error);
   const auto file = volume.Open(path, persistence::OpenMode::kOverwrite);
   const auto size = file.ok() ? (*file)->Size() : file.status();
-  if (size.ok()) static_cast<void>((*file)->Reserve(*size + kBytes));
+  if (!size.ok() || StatDataFile(path).allocated_bytes >= *size + kBytes) return;
+  if ((*file)->Reserve(*size + kBytes).ok()) std::filesystem::last_write_time(path, modified, error);
 }
 
 // Without room for the next save and the next rewrite, the server would refuse writes.
@@ -196,6 +199,14 @@ std::optional<DataFiles::State> DataFiles::Look(bool waits) {
                .is_lock_taken = record_file_.is_taken(),
                .rdb_id = rdb.id,
                .is_own_rdb = IsOwn(rdb)};
+}
+
+void DataFiles::MarkLoadedRdb() {
+  const std::scoped_lock lock(mutex_);
+  if (!IsOwn(PresentRdb())) return;
+  ReserveBeyondEnd(volume_, rdb_path_);
+  record_.rdbs = {PresentRdb()};
+  WriteRecord();
 }
 
 void DataFiles::BeginSnapshot(bool replaces_aof) {

@@ -57,6 +57,8 @@ class DataFiles final : public persistence::FileSystem {
   // It records changes that leave the file this server's own. Without `waits`, there is no result while another thread
   // is in this object.
   std::optional<State> Look(bool waits);
+  // A crash log begins on the loaded file, so the next start must be able to tell that file from a copy.
+  void MarkLoadedRdb();
   // A snapshot for dbfilename begins. `replaces_aof`: no AOF is being written.
   void BeginSnapshot(bool replaces_aof);
   void NoteSentSnapshot(std::string id);

@@ -101,7 +101,7 @@ bool FoundFiles::IsRdbInAof() const {
 }
 
 bool FoundFiles::IsRdbPutBack(const DataFile& log) const {
-  const bool is_fetched = rdb.id == record.sent_rdb && rdb.changed_ns <= log.changed_ns;
+  const bool is_fetched = rdb.id == record.sent_rdb && rdb.changed_ns <= log.stamp.modified_ns;
   return !is_copy && !IsRdbRecorded() && !is_fetched;
 }
 

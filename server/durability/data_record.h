@@ -24,10 +24,10 @@ struct DataFile {
   int64_t changed_ns = 0;  // when it or its attributes last changed
   uint64_t allocated_bytes = 0;
   bool exists() const { return !id.empty(); }
-  // `cp -p` of an earlier copy keeps the stamp, as a chown does. But it frees the space that a save has reserved beyond
-  // the file's end.
+  // `cp -p` of an earlier copy keeps the stamp, as a chown does. But it frees the space that the server has reserved
+  // beyond the file's end.
   bool WasWrittenSince(const DataFile& earlier) const {
-    return stamp != earlier.stamp || (changed_ns != earlier.changed_ns && allocated_bytes < earlier.allocated_bytes);
+    return stamp != earlier.stamp || (changed_ns != earlier.changed_ns && allocated_bytes != earlier.allocated_bytes);
   }
   bool operator==(const DataFile&) const = default;
 };

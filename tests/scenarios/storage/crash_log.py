@@ -10,7 +10,19 @@ import pytest
 
 from support.cluster import info_of, redis_cli
 from support.cluster_client import ClusterClient
-from support.folders import AOF, NOTHING, SNAPSHOTS, data_files, fetch_rdb, next_file_time, prefixes, server_in, until_logged, until_on, write
+from support.folders import (
+    AOF,
+    NOTHING,
+    SNAPSHOTS,
+    data_files,
+    fetch_rdb,
+    next_file_time,
+    prefixes,
+    server_in,
+    until_logged,
+    until_on,
+    write,
+)
 from support.process import Server, run, temporary_directory
 from support.scenario import contains, equal
 from support.slow_disk import HUNG, SlowDisks
@@ -135,6 +147,19 @@ def test_the_rdb_file_can_be_replaced_after_a_crash(options, change):
         equal(prefixes(server_in(options.server, server.path("dump.rdb.incr.not-loaded"))), "abc")
 
 
+def test_the_same_backup_can_be_put_back_after_each_crash(options):
+    server = server_in(options.server)
+    write(server, "a")
+    equal(server.terminate(), 0)
+    backup = shutil.copy2(server.path("dump.rdb"), temporary_directory())
+    for _ in range(3):
+        next_file_time()
+        shutil.copy2(backup, server.directory)
+        equal((prefixes(server.start()), os.path.getmtime(server.path("dump.rdb"))), ("a", os.path.getmtime(backup)))
+        write(server, "b")
+        server.kill()
+
+
 def test_the_rdb_file_can_be_put_back_before_a_kill(options):
     server = server_in(options.server)
     write(server, "a")
@@ -154,7 +179,20 @@ def test_fetched_snapshots_leave_few_files(options):
     eventually(lambda: len(log_files(server)) <= 17, 30, "a snapshot replaces the files")
 
 
-@pytest.mark.parametrize("command", ["chmod go= dump.rdb", "ln dump.rdb link && rm link", "chmod -R +r .", "cp -r . {}", "cp -a . {}", "cp * {}", "touch * && cp -a . {}", "chmod -R g+w .", "touch * .dump*"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "chmod go= dump.rdb",
+        "ln dump.rdb link && rm link",
+        "chmod -R +r .",
+        "cp -r . {}",
+        "cp -a . {}",
+        "cp * {}",
+        "touch * && cp -a . {}",
+        "chmod -R g+w .",
+        "touch * .dump*",
+    ],
+)
 def test_a_copy_of_the_directory_has_all_writes(options, command):
     server = server_in(options.server)
     write(server, "a")

@@ -156,6 +156,8 @@ def test_no_history_loses_more_than_with_another_server(options):
         except AssertionError as error:
             fault = f"{error}\n{last_log_lines(8)}\n"
         if fault:
-            faults.append(f"seed {seed}: {fault}: {' '.join(f'{step}{who}({value})' for step, who, value in draw(seed)).replace('(None)', '')}")
+            faults.append(
+                f"seed {seed}: {fault}: {' '.join(f'{step}{who}({value})' for step, who, value in draw(seed)).replace('(None)', '')}"
+            )
         end_all()
     assert not faults, "\n".join(faults)

@@ -258,7 +258,9 @@ def test_the_old_server_makes_a_new_aof(options, cause):
         equal(new.terminate(), 0)
     if cause == "request":
         rewrite(old)
-    eventually(lambda: old.call("SET", "late", "x" * (2 << 20 if cause == "size" else 1)) and old.info()["aof_rewrites"] != "0", 30, "it rewrites")
+    eventually(
+        lambda: old.call("SET", "late", "x" * (2 << 20 if cause == "size" else 1)) and old.info()["aof_rewrites"] != "0", 30, "it rewrites"
+    )
     old.kill()
     new.kill()
     equal(keys(old.start()), ["early", "late", "old", "older"])

@@ -6,7 +6,20 @@ from pathlib import Path
 
 import pytest
 
-from support.folders import AOF, DEFAULTS, NOTHING, ONLY_AOF, SNAPSHOTS, data_files, fetch_rdb, next_file_time, prefixes, server_in, until_rewritten, write
+from support.folders import (
+    AOF,
+    DEFAULTS,
+    NOTHING,
+    ONLY_AOF,
+    SNAPSHOTS,
+    data_files,
+    fetch_rdb,
+    next_file_time,
+    prefixes,
+    server_in,
+    until_rewritten,
+    write,
+)
 from support.process import Server, temporary_directory
 from support.scenario import contains, equal
 
@@ -41,7 +54,9 @@ def test_the_aof_can_be_turned_on_and_off_between_starts(options, aof, ending):
     shutil.copy(rdb_of(options.reference, "a"), directory)
     expected = "a"
     for settings, prefix in zip((aof, DEFAULTS, aof, SNAPSHOTS, aof, aof), "bcdefg"):
-        equal(run_once(options.server, directory, settings, prefix, Server.terminate if settings is SNAPSHOTS else ending), expected, settings)
+        equal(
+            run_once(options.server, directory, settings, prefix, Server.terminate if settings is SNAPSHOTS else ending), expected, settings
+        )
         expected += prefix
     equal(lasting_files(directory), ["appendonlydir", "dump.rdb"])
 
