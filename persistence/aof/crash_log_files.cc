@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "fmt/format.h"
-#include "protocol/args.h"
+#include "protocol/number.h"
 
 namespace tessera::persistence {
 namespace {
