@@ -174,6 +174,11 @@ void CrashLog::Discard() {
   disk_.Run(remove, {});
 }
 
+void CrashLog::YieldToSave() {
+  constexpr int64_t kLongWriteUs = 1'000'000;
+  if (is_attached_ && feed_->writing_us() > kLongWriteUs) Pause("the disk is too slow for it and a save");
+}
+
 void CrashLog::MakeRoomFor(size_t bytes) {
   constexpr uint64_t kAlwaysBytes = 1 << 20, kCopies = 4, kBehindBytesMax = 64 << 20;
   if (!is_attached_ || bytes <= kAlwaysBytes) return;

@@ -47,6 +47,8 @@ class CrashLog final : private StreamSink {
   void DatasetDiscarded() { Detach(); }
   // The dataset has less than the RDB file, so only a save that Redis would make may replace that.
   void AwaitRegularSave() { awaits_regular_save_ = true; }
+  // Every 100 ms while a save runs that Redis would make too. A disk that is too slow for both is left to the save.
+  void YieldToSave();
   // Pauses unless memory suffices for copies of a command of this size.
   void MakeRoomFor(size_t bytes);
 

@@ -74,7 +74,12 @@ void CrashLogFeed::Write(AofFeed::Caller caller) {
   if (!buffer_.empty()) Write(caller);  // the standby has served clients meanwhile
 }
 
+int64_t CrashLogFeed::writing_us() const {
+  return is_writing_ && is_behind_ ? MonotonicUs() - std::max(handed_over_us_, fell_behind_us_) : 0;
+}
+
 void CrashLogFeed::WriteOnThread() {
+  handed_over_us_ = MonotonicUs();
   const auto ended = [this, number = writes_begun_] {
     if (!is_writing_ || writes_begun_ != number) return;
     if (attempt_.lost_us == 0 && MonotonicUs() >= stays_behind_until_us_) is_behind_ = false;

@@ -32,6 +32,7 @@ class CrashLogFeed {
 
   bool is_behind() const { return is_behind_; }
   bool is_writing() const { return is_writing_; }
+  int64_t writing_us() const;  // how long the running write has taken; 0 if there is none
   // After a failure, nothing more is written until Close.
   const persistence::Status& failure() const { return failure_; }
   size_t buffered() const { return buffer_.size(); }
@@ -71,7 +72,8 @@ class CrashLogFeed {
   size_t attempt_capacity_ = std::string().capacity();
   uint64_t writes_begun_ = 0;
   bool wants_checksum_ = false, is_writing_ = false, is_behind_ = false;
-  int64_t slow_us_ = 0;  // for which slow writes have held up the loop since the last Cron
+  int64_t slow_us_ = 0;         // for which slow writes have held up the loop since the last Cron
+  int64_t handed_over_us_ = 0;  // when the thread got the last write
   int64_t fell_behind_us_ = 0, stays_behind_until_us_ = 0;
   persistence::Status failure_;
 };

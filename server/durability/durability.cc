@@ -165,6 +165,7 @@ void Durability::Cron(bool is_link_up) {
   if (start_ != nullptr) return;
   aof_.WatchOtherServers(is_link_up);
   FollowConfiguration();
+  if (save_ != nullptr && save_reason_ != SaveReason::kCrashLog) crash_log_.YieldToSave();
   if (dataset_incomplete() || services_.options.debug.pause_cron) return;
   SaveIfDue();
   if (save_ == nullptr && received_rdbs_ == 0 && !services_.keyspace.hidden_slots().any() &&
