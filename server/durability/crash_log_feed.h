@@ -4,6 +4,7 @@
 // replies leave without waiting for it. The files have no gap because of that. Loop thread.
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -23,7 +24,13 @@ class CrashLogFeed {
 
   // What is added from now on goes to a new file, after `head`. If a file is open, the new one follows it.
   void BeginFile(std::string path, std::string head);
-  void Add(std::string_view bytes) { buffer_.append(bytes); }
+  void Add(std::string_view bytes) {
+    // The allocator would round any other size up, and memory_bytes() would miss that. It would count as data.
+    const size_t needed = buffer_.size() + bytes.size();
+    if (needed > buffer_.capacity()) [[unlikely]]
+      buffer_.reserve(std::bit_ceil(needed + 1) - 1);
+    buffer_.append(bytes);
+  }
   void WantChecksum() { wants_checksum_ = true; }
   void Write(AofFeed::Caller caller);
   void Cron() { slow_us_ = 0; }  // every 100 ms

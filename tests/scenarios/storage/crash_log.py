@@ -147,6 +147,18 @@ def test_the_rdb_file_can_be_replaced_after_a_crash(options, change):
         equal(prefixes(server_in(options.server, server.path("dump.rdb.incr.not-loaded"))), "abc")
 
 
+def test_writes_that_wait_for_the_disk_do_not_count_as_data(options):
+    disks = SlowDisks()
+    server = server_in(options.server, prefix=disks.prefix)
+    server.call("SET", "k", "x" * 8400)
+    server.call("CONFIG", "SET", "maxmemory", int(server.info("memory")["used_memory"]) + (2 << 20))
+    disks.hang(server)
+    with server.client() as client:
+        for _ in range(5000):
+            client.ok("SET", "k", "x" * 8400)
+    disks.heal(server)
+
+
 def test_the_same_backup_can_be_put_back_after_each_crash(options):
     server = server_in(options.server)
     write(server, "a")
