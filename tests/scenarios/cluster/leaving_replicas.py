@@ -5,6 +5,7 @@ With those keys it would claim their slots at the next start, and could take the
 
 import itertools
 import os
+import shutil
 
 import pytest
 
@@ -77,6 +78,7 @@ def test_a_backup_beside_the_aof_stays(options):
     _, replica = primary_and_replica(options, {"appendonly": "yes", "save": ""}).servers
     equal(replica.call("CLUSTER", "RESET"), b"OK")
     replica.kill()
+    shutil.rmtree(replica.path("appendonlydir"))
     replica.start(appendonly="no")
     equal(replica.call("DBSIZE"), 1)
 

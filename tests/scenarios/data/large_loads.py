@@ -57,7 +57,8 @@ def test_a_cache_evicts_while_it_loads_an_rdb_file(options, repeats):
     group = put_into_container(server, 100)
     server.start(maxmemory="64mb", maxmemory_policy="allkeys-lru")
     assert server.call("DBSIZE") > (55 if repeats == 1 else 30) * MB // len(value)
-    equal((server.call("GET", server.call("RANDOMKEY")) == value, group.kills()), (True, 0))
+    any_value = server.call("EVAL_RO", "return redis.call('get', redis.call('randomkey'))", 0)  # evictions may still go on
+    equal((any_value == value, group.kills()), (True, 0))
     contains(server.log(), "keys were evicted during the load")
 
 
