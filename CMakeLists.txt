@@ -1,10 +1,10 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 
 # A compiler that the user names, or that the build directory already has, stays.
-option(TESSERA_PREFER_CLANG "Use Clang 19 if it is installed, because it compiles faster than GCC" OFF)
-set(clang_runtimes /usr/lib/llvm-19/lib/clang/19/lib/linux)  # the sanitizers are a package of their own
+option(TESSERA_PREFER_CLANG "Use Clang 22 if it is installed, because it compiles faster than GCC" OFF)
+set(clang_runtimes /usr/lib/llvm-22/lib/clang/22/lib/linux)  # the sanitizers are a package of their own
 if(TESSERA_PREFER_CLANG AND NOT CMAKE_CXX_COMPILER AND "$ENV{CXX}" STREQUAL "" AND (NOT TESSERA_SANITIZE OR EXISTS ${clang_runtimes}))
-  find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++ g++ clang++)
+  find_program(CMAKE_CXX_COMPILER NAMES clang++-22 c++ g++)
 endif()
 project(tessera VERSION 0.6.0 LANGUAGES CXX)
 
@@ -15,10 +15,22 @@ elseif(NOT TESSERA_VERSION MATCHES "^[0-9]+\\.[0-9]+\\.[0-9]+(-[0-9A-Za-z.]+)?$"
   message(FATAL_ERROR "TESSERA_VERSION must look like 1.2.3 or 1.2.3-rc1, not '${TESSERA_VERSION}'")
 endif()
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and the scan would rule out unity builds
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  # Left to itself, Clang would take the standard library of Debian's older GCC.
+  execute_process(COMMAND g++ -print-libgcc-file-name OUTPUT_VARIABLE libgcc COMMAND_ERROR_IS_FATAL ANY)
+  cmake_path(GET libgcc PARENT_PATH gcc_directory)
+  string(APPEND CMAKE_CXX_FLAGS " --gcc-install-dir=${gcc_directory}")
+endif()
+try_compile(has_gcc_16 SOURCE_FROM_CONTENT check.cc "#include <version>\nstatic_assert(_GLIBCXX_RELEASE >= 16);\nint main() {}" NO_CACHE)
+if(NOT has_gcc_16)
+  message(FATAL_ERROR "The build needs GCC 16 as g++, also with Clang. conf/install-toolchain installs it.")
+endif()
 
 set(TESSERA_SANITIZE "" CACHE STRING "Sanitizers, as in -fsanitize=: address,undefined or thread")
 set(TESSERA_ALLOCATOR "jemalloc" CACHE STRING "jemalloc, mimalloc or libc; sanitizer builds always use libc")
@@ -62,7 +74,6 @@ endif()
 add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=400000>)
 add_compile_options(-Wall -Wextra $<$<BOOL:${TESSERA_WERROR}>:-Werror> -Wno-missing-field-initializers -fno-omit-frame-pointer)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  add_compile_options(-Wno-deprecated-declarations)  # Clang reports a call inside std::stable_sort of GCC 12's library
   add_compile_options("SHELL:-Xclang -fno-pch-timestamp")  # ccache may supply a header that is older than its sources
   # Clang inlines as much at -O1 as at -O2. With these options, it needs a sixth less time.
   set(little_inlining "SHELL:-mllvm -inline-threshold=15" "SHELL:-mllvm -inlinehint-threshold=40")
@@ -76,11 +87,16 @@ elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND TESSERA_LTO)
   add_compile_options(-fno-plt)  # saves a jump in each call of memcpy, memcmp and the allocator
 endif()
 
+# The programs must run where only Debian's older libstdc++ is installed. Debian's own libraries keep using that one.
+if(NOT TESSERA_SANITIZE AND NOT BUILD_SHARED_LIBS)
+  add_link_options(-static-libstdc++ LINKER:--exclude-libs,libstdc++.a)
+endif()
+
 find_package(Threads REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
-find_package(Boost 1.81 REQUIRED)
+find_package(Boost 1.81 CONFIG REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
 find_library(XXHASH_LIBRARY xxhash REQUIRED)
 find_library(LZF_LIBRARY lzf REQUIRED)
@@ -90,13 +106,12 @@ find_library(MD_LIBRARY md REQUIRED)
 find_library(UTF8PROC_LIBRARY utf8proc REQUIRED)
 find_library(TRE_LIBRARY tre REQUIRED)
 find_library(IBERTY_LIBRARY iberty REQUIRED)
-# libbacktrace comes with GCC. Clang finds the library there, but not the header beside it.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  find_path(GCC_INCLUDE backtrace.h HINTS ${CMAKE_CXX_IMPLICIT_LINK_DIRECTORIES} PATH_SUFFIXES include REQUIRED)
-  # Only that header is copied. With GCC's quadmath.h, Boost 1.83 would define a type that GCC 14's library has too.
-  configure_file(${GCC_INCLUDE}/backtrace.h ${PROJECT_BINARY_DIR}/gcc_include/backtrace.h COPYONLY)
-  add_compile_options(-idirafter${PROJECT_BINARY_DIR}/gcc_include)
-endif()
+# Debian has libbacktrace only among the files of its own GCC. Only the one header is copied, because the others are that compiler's.
+file(GLOB debian_gcc /usr/lib/gcc*/${CMAKE_SYSTEM_PROCESSOR}-linux-gnu/*)
+find_library(BACKTRACE_LIBRARY backtrace HINTS ${debian_gcc} NO_CMAKE_FIND_ROOT_PATH REQUIRED)
+find_file(BACKTRACE_HEADER backtrace.h HINTS ${debian_gcc} PATH_SUFFIXES include NO_CMAKE_FIND_ROOT_PATH REQUIRED)
+configure_file(${BACKTRACE_HEADER} ${PROJECT_BINARY_DIR}/backtrace/backtrace.h COPYONLY)
+include_directories(SYSTEM ${PROJECT_BINARY_DIR}/backtrace)
 
 if(TESSERA_SANITIZE OR TESSERA_ALLOCATOR STREQUAL "libc")
   set(TESSERA_ALLOCATOR_LIBRARY "")

@@ -5,22 +5,28 @@
 # --build-arg PACKAGE=FILE takes a Debian package that is built already from the build context instead of compiling.
 
 ARG VERSION=0.6.0
-
-FROM debian:bookworm-slim AS build
 ARG PACKAGE=
+
+FROM docker.io/mambaorg/micromamba:2 AS micromamba
+
+FROM debian:bookworm-slim AS package
 WORKDIR /source
-COPY conf/install-packages conf/packages.txt conf/
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+COPY conf/install-packages conf/install-toolchain conf/packages.txt conf/
 COPY conf/no-services conf/no-services
-RUN [ -n "$PACKAGE" ] || conf/install-packages build package
+RUN conf/install-packages build package && conf/install-toolchain
 COPY . .
 ARG VERSION
-RUN set -eu; \
-    if [ -z "$PACKAGE" ]; then \
-      cmake --preset release -DCMAKE_CXX_FLAGS_RELEASE=-O2 -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=$VERSION"; \
-      conf/with-jemalloc cmake --build build/release --target deb; \
-      PACKAGE=$(echo build/release/*.deb); \
-    fi; \
-    mv "$PACKAGE" /tessera.deb
+RUN cmake --preset release -DCMAKE_CXX_FLAGS_RELEASE=-O2 -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=$VERSION" \
+ && conf/with-jemalloc cmake --build build/release --target deb \
+ && mv build/release/*.deb /tessera.deb
+
+FROM debian:bookworm-slim AS package-given
+ARG PACKAGE
+COPY $PACKAGE /tessera.deb
+
+# Only the stage that this names is built.
+FROM package${PACKAGE:+-given} AS build
 
 FROM debian:bookworm-slim
 ARG VERSION

@@ -126,7 +126,7 @@ class Load {
   void Run() {
     const int poller = epoll_create1(0);
     std::vector<Client> clients(options_.clients);
-    for (uint64_t number = 0; Client & client : clients) {
+    for (uint64_t number = 0; Client& client : clients) {
       client.fd = Connect(options_.port);
       client.number = number++;
       epoll_event event = {.events = EPOLLIN, .data = {.ptr = &client}};

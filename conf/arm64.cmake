@@ -1,4 +1,4 @@
-# The toolchain of the preset arm64: Debian's cross compiler, with the libraries that conf/arm64-root unpacks.
+# The toolchain of the preset arm64: a cross compiler of GCC 16, with the libraries that conf/arm64-root unpacks.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
 set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)

@@ -48,7 +48,7 @@ target_link_libraries(server_store PUBLIC ${XXHASH_LIBRARY} ${ZSTD_LIBRARY} PRIV
 target_link_libraries(server_config PUBLIC ${MD_LIBRARY})
 include(status/page.cmake)
 target_link_libraries(server_commands PRIVATE ${TRE_LIBRARY})
-target_link_libraries(server_records PUBLIC spdlog::spdlog Threads::Threads backtrace ${IBERTY_LIBRARY} PRIVATE ${UTF8PROC_LIBRARY})
+target_link_libraries(server_records PUBLIC spdlog::spdlog Threads::Threads ${BACKTRACE_LIBRARY} ${IBERTY_LIBRARY} PRIVATE ${UTF8PROC_LIBRARY})
 target_link_libraries(server_net PUBLIC Threads::Threads OpenSSL::SSL)
 include(scripting/lua.cmake)
 target_compile_definitions(server_base PUBLIC TESSERA_VERSION="${TESSERA_VERSION}")

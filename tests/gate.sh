@@ -8,6 +8,7 @@ export TESSERA_WERROR=ON TESSERA_EXPECTED_SKIPS='no IPv6'
 expect_skips() { TESSERA_EXPECTED_SKIPS+="|$1"; }
 
 command -v micromamba >/dev/null || expect_skips 'TESSERA_\w+ is not set|neither micromamba'
+[[ $(aarch64-linux-gnu-g++ -dumpversion 2>/dev/null) =~ ^(1[6-9]|[2-9][0-9]) ]] || expect_skips 'no GCC 16 for arm64'
 command -v npm >/dev/null || expect_skips 'no node or npm'
 command -v kubectl >/dev/null || expect_skips 'no kubectl'
 [ ! -d "$shared/samples" ] || export TESSERA_SAMPLES=${TESSERA_SAMPLES:-$shared/samples}
@@ -23,6 +24,11 @@ prepare_containers() {
   # shellcheck source=/dev/null
   . "$shared/lab/lab-env"
   quietly "$shared/lab/mkbase"
+  # The Dockerfile takes micromamba from an image, and such a machine has no registry.
+  if command -v micromamba >/dev/null; then
+    tar -C "$(dirname "$(command -v micromamba)")" -ch --transform 's,^,bin/,' micromamba |
+      quietly podman import - docker.io/mambaorg/micromamba:2
+  fi
   # docker-compose speaks to podman by its socket.
   podman_directory=$(mktemp -d)
   podman system service --time 0 "unix://$podman_directory/podman" >"$podman_directory/log" 2>&1 &

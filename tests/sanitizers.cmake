@@ -19,15 +19,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 
 add_compile_options(${little_inlining})
-# The sources test GCC's macros, which Clang 19 lacks.
 if(TESSERA_SANITIZE MATCHES address)
-  add_compile_definitions(__SANITIZE_ADDRESS__=1)
   # GCC makes neither check by default. Both cost time, and the first reads the bad address to which a test of crashes jumps.
   add_compile_options(-fno-sanitize=function -fsanitize-address-use-after-return=never)
   # These checks stand before nearly every access, and their messages take long to compile. A violation ends the process with SIGILL.
   add_compile_options(-fsanitize-trap=null,alignment,pointer-overflow,object-size)
-elseif(TESSERA_SANITIZE MATCHES thread)
-  add_compile_definitions(__SANITIZE_THREAD__=1)
 endif()
 # Shared libraries may leave no symbol undefined, so they need the shared form of Clang's runtime.
 if(BUILD_SHARED_LIBS)

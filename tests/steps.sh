@@ -24,7 +24,7 @@ quietly() {
   output=$("$@" 2>&1) || { echo "$output" >&2; return 1; }
 }
 
-configure() { quietly cmake --preset "$1" -DTESSERA_TESTS=ON -Wno-dev; }
+configure() { quietly cmake --preset "$1" -DTESSERA_TESTS=ON; }
 
 build() { # preset target...
   echo "building in build/$1: ${*:2}"

@@ -32,6 +32,8 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: conf/install-toolchain
       - run: echo 28 >/proc/sys/vm/mmap_rnd_bits # ThreadSanitizer supports no more
       - run: .ci/run
 
@@ -42,5 +44,7 @@ jobs:
     container: debian:bookworm
     steps:
       - uses: actions/checkout@v4
-      - run: conf/install-packages build
+      - run: conf/install-packages build package
+      - uses: mamba-org/setup-micromamba@v2
+      - run: conf/install-toolchain
       - run: TESSERA_WERROR=ON cmake --preset release && conf/with-jemalloc cmake --build build/release --target tessera-server

@@ -28,6 +28,8 @@ jobs:
         with:
           fetch-depth: 0 # the tests build the last release
       - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: conf/install-toolchain
       - run: tests/release
 
   package:
@@ -41,6 +43,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: conf/install-packages build package
+      - uses: mamba-org/setup-micromamba@v2
+      - run: conf/install-toolchain
       - run: cmake --preset release -DTESSERA_TESTS=OFF -DTESSERA_BENCH=OFF "-DTESSERA_VERSION=${GITHUB_REF_NAME#v}"
       - run: cmake --build build/release --target deb
       - name: Install the package, and name it after the Debian release

@@ -14,7 +14,3 @@ target_link_libraries(server_search_engine PUBLIC server_vectors tessera_protoco
 set_target_properties(server_search_engine PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 
 target_link_libraries(server_search PUBLIC server_search_engine)
-# At -O2, Clang 14 crashes while it splits the coroutine RowCollector::LoadRows. -O1 cannot use headers that were precompiled at -O0.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15 AND NOT CMAKE_CXX_FLAGS_RELEASE MATCHES "-O0")
-  target_compile_options(server_search PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
-endif()

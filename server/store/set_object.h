@@ -131,7 +131,6 @@ class Set final : public Object {
 
  private:
   enum class Form : uint8_t { kIntset, kListpack, kHashtable };
-  // GCC 12 cannot compare the bit-field inside a template.
   bool is_intset() const { return form_ == Form::kIntset; }
 
   void Become(Form form);

@@ -23,7 +23,7 @@ void Prefault(char* data, size_t bytes) {
 }  // namespace
 
 Records::Page::Page(size_t bytes)
-    : header_(new(::operator new(kHeaderBytes + bytes, std::align_val_t{kHeaderBytes})) Header{{}, bytes}) {}
+    : header_(new (::operator new(kHeaderBytes + bytes, std::align_val_t{kHeaderBytes})) Header{{}, bytes}) {}
 
 Records::Page::~Page() {
   if (header_ != nullptr && header_->holders.Remove()) ::operator delete(header_, std::align_val_t{kHeaderBytes});

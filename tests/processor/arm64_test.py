@@ -14,8 +14,8 @@ from support.all_types import fill_all, same, wait_until_caught_up
 from support.builds import build
 from support.cluster import Cluster
 from support.dataset import Held, read_all
-from support.process import Server, temporary_directory
-from support.scenario import ROOT, contains, equal
+from support.process import Server, run, temporary_directory
+from support.scenario import ROOT, Skip, contains, equal
 from support.tutorial import walk
 
 pytestmark = [pytest.mark.heavy("memory"), pytest.mark.long_form(30, whole=True)]
@@ -36,6 +36,8 @@ def program(options, path):
     if options.built:
         return os.path.join(os.path.abspath(options.built), path)
     subprocess.run(["conf/arm64-root"], cwd=ROOT, check=True)
+    if int(run(["aarch64-linux-gnu-g++", "-dumpversion"]).split(".")[0]) < 16:
+        raise Skip("no GCC 16 for arm64")
     return build("arm64", path, definitions=[f"-DCMAKE_CXX_FLAGS_RELEASE={'-O2' if options.whole else '-O1'} -g1"])
 
 

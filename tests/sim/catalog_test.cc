@@ -122,7 +122,7 @@ class CatalogWorld {
     } else if (event == 17) {
       self.clock_ms = 1'000'000 + random_.Between(-60'000, 60'000);
     } else if (event == 18 && self.up && self.primary > 0) {
-      for (const int old = self.primary; CatalogNode & other : nodes_)
+      for (const int old = self.primary; CatalogNode& other : nodes_)
         if (other.primary == old || &other == &node(old)) other.primary = n;
       self.primary = -1;
       ResynchroniseShard(n);

@@ -25,7 +25,7 @@ def build(preset, *programs, source=ROOT, definitions=()):
     """Builds the programs, which are paths in the build directory, and returns the whole path of the first."""
     folder = os.path.join(source, "build", preset)
     with _one_at_a_time():
-        run(["cmake", "-S", source, "--preset", preset, "-DTESSERA_WERROR=OFF", "-Wno-dev", *definitions])
+        run(["cmake", "-S", source, "--preset", preset, "-DTESSERA_WERROR=OFF", *definitions])
         command = ["cmake", "--build", folder, "--target", *map(os.path.basename, programs)]
         run([*LOW_PRIORITY, f"{ROOT}/conf/with-jemalloc", *command], timeout_s=7200)
     return os.path.join(folder, programs[0])
@@ -39,4 +39,6 @@ def build_last_release():
             raise Skip(f"the Git history lacks the commit {commit}")
         run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, source])
         run(["git", "-C", source, "checkout", "--quiet", commit])
-    return build("quick", "server/tessera-server", source=source)
+    run([f"{source}/conf/install-packages", "build"], timeout_s=600)
+    # That release was written for Debian's compiler.
+    return build("quick", "server/tessera-server", source=source, definitions=["-DCMAKE_CXX_COMPILER=/usr/bin/g++"])

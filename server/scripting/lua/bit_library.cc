@@ -22,7 +22,7 @@ int Return(lua_State* lua, uint32_t bits) {
 
 int ToBit(lua_State* lua) { return Return(lua, CheckBits(lua, 1)); }
 int Not(lua_State* lua) { return Return(lua, ~CheckBits(lua, 1)); }
-int SwapBytes(lua_State* lua) { return Return(lua, __builtin_bswap32(CheckBits(lua, 1))); }
+int SwapBytes(lua_State* lua) { return Return(lua, std::byteswap(CheckBits(lua, 1))); }
 
 template <typename Operation>
 int Combine(lua_State* lua) {

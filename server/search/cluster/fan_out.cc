@@ -60,7 +60,7 @@ Resumable ReplyMerged(protocol::ReplyWriter& reply, const SearchRequest& request
   whole.warning = warning;
   for (ShardResult& result : results) {
     whole.total += result.total;
-    for (Every every(16); ShardRow & row : result.rows) {
+    for (Every every(16); ShardRow& row : result.rows) {
       whole.rows.push_back(ToSearchRow(std::move(row)));
       if (every.IsDue()) co_yield {};
     }

@@ -52,7 +52,7 @@ Resumable WriteShardResult(protocol::ReplyWriter& reply, const shards::ShardPart
   if (!part.BeginReply(reply, kResultRows + 2 * pairs + (result.expansions_cut ? 1 : 0))) co_return;
   reply.Integer(static_cast<int64_t>(result.total));
   reply.Integer(result.timed_out ? 1 : 0);
-  for (Every every(16); ShardRow & row : result.rows) {
+  for (Every every(16); ShardRow& row : result.rows) {
     reply.Bulk(std::exchange(row.key, {}));
     reply.Bulk(aggregate::EncodeRow(std::exchange(row.values, {})));
     if (every.IsDue()) co_yield {};

@@ -70,7 +70,7 @@ ONLY_GCC = '[ "$4" = g++ ] && echo install ok installed'
 def test_clang_is_installed_beside_gcc_although_apt_had_no_lists(tmp_path):
     apt_cache = 'grep -q update "$HOME/calls" && echo "Candidate: 1:19"'
     _, calls = install_packages(tmp_path, DEBIAN, {"dpkg-query": ONLY_GCC, "apt-cache": apt_cache, "apt-get": RECORD}, ["quick", "client"])
-    equal(calls[-1].split()[-2:], ["clang-19", "redis-tools"])
+    equal(calls[-1].split()[-2:], ["clang-22", "redis-tools"])
 
 
 @pytest.mark.parametrize(

@@ -29,8 +29,8 @@ def test_it_builds_in_4_gb_with_16_cores(tmp_path, monkeypatch):
     engine.require()
     context = shutil.copytree(ROOT, tmp_path / "source", ignore=shutil.ignore_patterns("build", ".git"), symlinks=True)
     run(["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", context / "cores.so"], input=SIXTEEN_CORES)
-    head, rest = (context / "Dockerfile").read_text().split(" AS build\n")
-    (context / "Dockerfile").write_text(f"{head} AS build{PRELOAD}{rest}")
+    head, rest = (context / "Dockerfile").read_text().split(" AS package\n")
+    (context / "Dockerfile").write_text(f"{head} AS package{PRELOAD}{rest}")
     monkeypatch.setenv("DOCKER_BUILDKIT", "0")  # BuildKit ignores --memory
     image = engine.build_from(context, "tessera-compiled", "--no-cache", "--memory=4g", "--memory-swap=4g")
 

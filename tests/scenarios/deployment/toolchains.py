@@ -1,4 +1,4 @@
-"""Builds the server with Debian's default Clang, and with both compilers in a fresh root of Debian 13. Each of these servers then runs the tutorial."""
+"""Builds the server with Clang, and with the compiler of conf/install-toolchain in a fresh root of Debian 13. Each of these servers then runs the tutorial."""
 
 import os
 import shlex
@@ -35,13 +35,15 @@ def build_and_test(options, directory, *definitions):
 
 
 def test_clang(options):
-    command = "conf/install-packages build test clang && " + build_and_test(options, "build/clang", "CMAKE_CXX_COMPILER=clang++")
+    command = "conf/install-packages build test clang && " + build_and_test(options, "build/clang", "CMAKE_CXX_COMPILER=clang++-22")
     subprocess.run(["sh", "-c", command], cwd=ROOT, check=True)
 
 
 def test_debian_13(options):
     if os.geteuid() != 0 or shutil.which("debootstrap") is None:
         raise Skip("needs root and debootstrap")
+    if shutil.which("micromamba") is None:
+        raise Skip("neither micromamba nor a Debian package provides GCC 16")
     root = os.path.abspath(options.root or temporary_directory())
     if not os.path.exists(f"{root}/etc/debian_version"):
         subprocess.run(["debootstrap", "--variant=minbase", "trixie", root, options.mirror], check=True)
@@ -50,8 +52,10 @@ def test_debian_13(options):
         os.chmod(file.name, 0o755)
     shutil.rmtree(f"{root}/src", ignore_errors=True)  # a root that is used again may hold files that have since moved
     shutil.copytree(ROOT, f"{root}/src", ignore=shutil.ignore_patterns("build", ".git"))
-    builds = [build_and_test(options, "build/release"), build_and_test(options, "build/clang", "CMAKE_CXX_COMPILER=clang++-19")]
-    command = " && ".join(["cd /src", "conf/install-packages build quick test clang", *builds])
+    tools = temporary_directory()  # it holds absolute paths, so the root gets it under the same one
+    subprocess.run([f"{ROOT}/conf/install-toolchain", tools], check=True)
+    command = " && ".join(["cd /src", "conf/install-packages build test", build_and_test(options, "build/release")])
     # The mounts end with their namespace, before the root is removed.
-    enter = 'mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin sh -c "$1"'
-    subprocess.run(["unshare", "--mount", "sh", "-c", enter, root, command], check=True)
+    enter = """mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && mkdir -p "$0$2" && mount --bind "$2" "$0$2" &&
+        exec chroot "$0" env -i PATH="$2/bin:/usr/sbin:/usr/bin" sh -c "$1" """
+    subprocess.run(["unshare", "--mount", "sh", "-c", enter, root, command, tools], check=True)
