@@ -43,6 +43,7 @@ void CrashLog::Start(const persistence::CrashLogPlan& loaded) {
   is_in_memory_ = tiering::IsVolumeInMemory(".");
   if (files_.Look(/*waits=*/true)->has_lock) {
     has_files_ = !loaded.files.empty();
+    logged_ = loaded.bytes;
     persistence::TrimCrashLog(files_, files_.rdb_path(), loaded.first, has_files_ ? loaded.last() : 0);
   }
   if (config_.states_persistence) return;
@@ -59,8 +60,6 @@ void CrashLog::ContinueLoaded(const persistence::CrashLogPlan& loaded, const std
     return AddSnapshot(rdb_id, expired_at_ms);
   }
   snapshots_.push_back({.id = rdb_id, .file = loaded.first, .logged = 0});
-  logged_ = loaded.bytes;
-  logged_max_ += loaded.bytes;
   file_ = loaded.last();
   BeginFile(persistence::AofFollowsLine(loaded.files.back().bytes));
 }
@@ -81,6 +80,7 @@ void CrashLog::AddSnapshot(const std::string& id, int64_t expired_at_ms) {
 }
 
 void CrashLog::OnSaved(const std::string& id) {
+  owes_snapshot_ = false;
   if (!files_.IsHome(config_)) return;
   awaits_regular_save_ = false;
   const auto saved = std::ranges::find(snapshots_, id, &Snapshot::id);
@@ -102,9 +102,18 @@ void CrashLog::OnSaved(const std::string& id) {
 
 void CrashLog::OnSaveFailed(const persistence::Status& why) {
   // The free space of a volume does not show a quota. The next attempt needs the room more than the log does.
-  const bool lacks_room = has_files_ && (why.code() == ENOSPC || why.code() == EDQUOT);
+  const bool lacks_room = why.code() == ENOSPC || why.code() == EDQUOT;
+  owes_snapshot_ = false;
   Pause("its snapshot could not be saved", /*unless_loadable=*/!lacks_room);
-  if (lacks_room) Discard();
+  if (lacks_room) GiveRoomToSnapshot();
+}
+
+// The files may have the only copy of their writes. So they go only if a snapshot can take their place.
+void CrashLog::GiveRoomToSnapshot() {
+  const uint64_t bytes = logged_ - removed_;
+  if (!has_files_ || volume_.free_bytes + bytes < volume_.files.rdb_bytes) return;
+  Discard();
+  owes_snapshot_ = bytes != 0;
 }
 
 bool CrashLog::WantsSnapshot() const {
@@ -114,6 +123,7 @@ bool CrashLog::WantsSnapshot() const {
   constexpr size_t kFilesMax = 16;     // each snapshot that is sent begins one
   if (!feed_ || awaits_aof_ || !ReasonForOff().empty() || !volume_.files.is_own_rdb || awaits_regular_save_)
     return false;
+  if (owes_snapshot_) return true;
   if (loop_.now().mono_ms() < paused_ms_ + retry_after_ms_) return false;
   // A snapshot also frees the room that the log itself has taken.
   const uint64_t bytes = logged_ - removed_;
@@ -259,7 +269,7 @@ void CrashLog::OnMeasured(Volume volume) {
   logged_max_ = logged_ + (Room() / 2);  // other servers may be writing to the volume too
   if (volume_.is_file_missing) Pause("its file was deleted");
   if (is_attached_ && !Obstacle().empty()) Pause(Obstacle());
-  if (has_files_ && volume_.free_bytes < 2 * SnapshotBytes()) Discard();
+  if (volume_.free_bytes < 2 * SnapshotBytes()) GiveRoomToSnapshot();
 }
 
 uint64_t CrashLog::SnapshotBytes() const {
@@ -291,7 +301,7 @@ std::string_view CrashLog::Obstacle() const {
   return Room() < kCrashLogRoomMin ? kCrashLogLacksRoom : std::string_view();
 }
 
-bool CrashLog::IsLoadable() const { return std::ranges::count(snapshots_, volume_.files.rdb_id, &Snapshot::id) != 0; }
+bool CrashLog::IsLoadable() const { return std::ranges::contains(snapshots_, volume_.files.rdb_id, &Snapshot::id); }
 
 CrashLog::Figures CrashLog::figures() const {
   Figures figures = {.crash_log_reason = std::string(ReasonForOff()),

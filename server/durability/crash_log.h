@@ -103,6 +103,7 @@ class CrashLog final : private StreamSink {
   void BeginFile(std::string head);
   void AddSnapshot(const std::string& id, int64_t expired_at_ms);
   void Detach();
+  void GiveRoomToSnapshot();
 
   EventLoop& loop_;
   DiskThread& disk_;
@@ -116,6 +117,7 @@ class CrashLog final : private StreamSink {
   PositionRecorder positions_;
   bool is_in_memory_ = false;  // dir
   bool is_attached_ = false, has_files_ = false, awaits_aof_ = false, awaits_regular_save_ = false;
+  bool owes_snapshot_ = false;      // for the writes of files that were removed to make room
   std::deque<Snapshot> snapshots_;  // that the files continue up to now, oldest first
   uint64_t file_ = 0;               // the number of the last one
   uint64_t logged_ = 0, removed_ = 0, sealed_ = 0;

@@ -183,7 +183,7 @@ const DataFile& DataFiles::PresentRdb() {
 
 bool DataFiles::IsOwn(const DataFile& rdb) const {
   const bool was_sent = rdb.exists() && rdb.id == record_.sent_rdb;
-  return was_sent || std::ranges::count(record_.rdbs, rdb.id, &DataFile::id) != 0;
+  return was_sent || std::ranges::contains(record_.rdbs, rdb.id, &DataFile::id);
 }
 
 std::optional<DataFiles::State> DataFiles::Look(bool waits) {
@@ -198,6 +198,7 @@ std::optional<DataFiles::State> DataFiles::Look(bool waits) {
   return State{.has_lock = record_file_.is_held(),
                .is_lock_taken = record_file_.is_taken(),
                .rdb_id = rdb.id,
+               .rdb_bytes = rdb.allocated_bytes,
                .is_own_rdb = IsOwn(rdb)};
 }
 

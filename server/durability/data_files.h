@@ -51,7 +51,8 @@ class DataFiles final : public persistence::FileSystem {
   // ---- the RDB file
   struct State {
     bool has_lock = false, is_lock_taken = false;
-    std::string rdb_id;       // empty if there is no file
+    std::string rdb_id;  // empty if there is no file
+    uint64_t rdb_bytes = 0;
     bool is_own_rdb = false;  // this server has loaded, saved or sent it, or has found none
   };
   // It records changes that leave the file this server's own. Without `waits`, there is no result while another thread

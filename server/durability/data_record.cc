@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "cluster/base/text.h"
 
@@ -66,7 +67,7 @@ std::string DataRecord::Format() const {
   const auto add = [&text](std::string_view name, std::string_view value) {
     if (!value.empty()) text += fmt::format("{} {}\n", name, value);
   };
-  add("aof", kAofStateNames.at(static_cast<size_t>(aof)));
+  add("aof", kAofStateNames.at(std::to_underlying(aof)));
   if (aof_base.exists()) add("aof-base", FormatDataFile(aof_base));
   for (const DataFile& rdb : rdbs) add("rdb", FormatDataFile(rdb));
   add("sent-rdb", sent_rdb);

@@ -587,7 +587,9 @@ bool Durability::ShouldSpareRdb() {
   if (services_.stats.dirty != dirty_at_start_ || has_replaced_dataset_ || !files_.IsHome(config_)) return false;
   const DataFiles::State state = *files_.Look(/*waits=*/true);
   const bool is_empty = services_.keyspace.size() == 0 && !services_.keyspace.HasSectionItems();
-  return !state.rdb_id.empty() && (state.is_lock_taken || (is_empty && !state.is_own_rdb));
+  // The AOF may have had more than the RDB file.
+  const bool has_only_read_rdb = state.is_lock_taken && !has_loaded_aof_;
+  return !state.rdb_id.empty() && (has_only_read_rdb || (is_empty && !state.is_own_rdb));
 }
 
 Durability::Figures Durability::figures() const {

@@ -242,7 +242,7 @@ class Durability {
   std::optional<FilesEnd> files_end_;
   std::optional<Past> past_;
   std::optional<int64_t> loaded_offset_ = 0;
-  bool has_replaced_dataset_ = false;
+  bool has_replaced_dataset_ = false, has_loaded_aof_ = false;
   int received_rdbs_ = 0;    // that the disk thread is about to put in place
   bool discarded_ = false;   // for a primary's dataset that has not taken its place yet
   bool files_left_ = false;  // to the parent of this process

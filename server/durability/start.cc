@@ -240,6 +240,7 @@ Error Durability::StartWriting() {
   const bool is_whole = start_->evicted == 0 && config_.preload_file.empty();
   DataFiles::Loaded& loaded = start_->loaded;
   loaded.continues_aof = config_.appendonly && is_whole && !loaded.rdb && !aof_.has_yielded();
+  has_loaded_aof_ = loaded.aof;
   loaded.overrules_rdb = loaded.aof && !loaded.rdb && !config_.appendonly;
   files_.BeginRun(start_->found, loaded, now_s());
   ReportUnloadedFiles();

@@ -305,6 +305,50 @@ def test_the_log_leaves_room_for_snapshots(options):
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("saved_kb", [1, 2000], ids=["a snapshot fits in its place", "none fits"])
+def test_a_start_on_a_full_volume_keeps_the_logged_writes(options, saved_kb):
+    volume = Volume("ext4", 32)
+    server = server_in(options.server, dir=volume.path)
+    server.call("SET", "a:0", os.urandom(saved_kb << 10))
+    server.call("SAVE")
+    server.call("SET", "b:0", "x" * 500_000)
+    until_logged(server)
+    server.kill()
+    volume.fill()
+    equal(prefixes(server.start()), "ab")
+    eventually(lambda: "The crash log is paused" in server.log(), 30, "the server looks at its volume")
+    if saved_kb == 1:
+        eventually(lambda: b"b:0" in Path(volume.path, "dump.rdb").read_bytes(), 30, "a snapshot has the writes")
+    server.kill()
+    equal(prefixes(server.start()), "ab")
+
+
+@pytest.mark.extended
+def test_the_log_leaves_a_slow_disk_to_a_save(options):
+    disks = SlowDisks()
+    server = server_in(options.server, prefix=disks.prefix)
+    disks.slow_down(server, write_s=HUNG)
+    server.call("SET", "a:0", 1)
+    server.call("BGSAVE")
+    eventually(lambda: state(server) == ("paused", "the disk is too slow for it and a save"), 30, "the log pauses")
+    server.call("SET", "b:0", 1)
+    disks.slow_down(server)
+    until_on(server)
+    equal(prefixes(crash(server)), "ab")
+
+
+@pytest.mark.extended
+def test_a_shutdown_without_a_save_ends_on_a_disk_that_hangs(options):
+    disks = SlowDisks()
+    server = server_in(options.server, prefix=disks.prefix)
+    disks.hang(server)
+    with server.client() as client:
+        client.ok("SET", "k", 1)
+        client.send("SHUTDOWN", "NOSAVE")
+        equal(server.wait(25), 0)  # other waits for the disk take 30 s
+
+
+@pytest.mark.extended
 @pytest.mark.parametrize("reason", ["dir is in memory", "dir is not writable"])
 def test_the_log_is_off_where_it_is_of_no_use(options, reason):
     volume = Volume() if "memory" in reason else Volume("ext4", 32)

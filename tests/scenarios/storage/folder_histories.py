@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from support.folders import AOF, DEFAULTS, NOTHING, ONLY_AOF, SNAPSHOTS, fetch_rdb, next_file_time, server_in, until_logged, until_rewritten
+from support.ports import release_old_ports
 from support.process import end_all, last_log_lines, temporary_directory
 from support.scenario import equal
 from support.wait import eventually
@@ -160,4 +161,5 @@ def test_no_history_loses_more_than_with_another_server(options):
                 f"seed {seed}: {fault}: {' '.join(f'{step}{who}({value})' for step, who, value in draw(seed)).replace('(None)', '')}"
             )
         end_all()
+        release_old_ports()
     assert not faults, "\n".join(faults)

@@ -359,6 +359,15 @@ def test_a_replica_of_another_primary_takes_the_aof_over(options):
     equal(keys(old.start()), ["k"])
 
 
+def test_a_second_server_saves_what_it_has_loaded_from_the_aof(options):
+    first = Server(options.server, **AOF, **SNAPSHOTS).start()
+    first.call("SAVE")
+    first.call("SET", "k", 1)
+    equal(Server(options.server, directory=first.directory, **AOF, **SNAPSHOTS).start().terminate(), 0)
+    first.kill()
+    equal(keys_in(options.reference, first.directory), ["k"])
+
+
 def test_the_snapshot_of_another_server_is_kept(options):
     old = Server(options.server, **SNAPSHOTS).start()
     new = Server(options.server, directory=old.directory, **SNAPSHOTS).start()
