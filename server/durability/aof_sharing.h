@@ -2,8 +2,8 @@
 // clock and no I/O.
 //
 // Two primaries append to the same file, as in Redis. If one replaces the files by a rewrite, the other one yields: it
-// logs nothing, and leaves the AOF's lock to that server. It makes a new AOF when Redis would rewrite, or when the
-// lock stays free and it has writes of its own.
+// logs nothing, and leaves the AOF's lock to that server. It makes a new AOF when Redis would rewrite, or when
+// the lock stays free and it has writes of its own.
 //
 // A replica may follow the other server, and would then log each write a second time. So it yields unless it is alone.
 // It may also lag, so it must not replace the files of a primary that has only crashed. A link that works while the

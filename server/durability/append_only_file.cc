@@ -153,10 +153,6 @@ void AppendOnlyFile::Resume() {
   TakeLock();
 }
 
-void AppendOnlyFile::ReclaimFiles() {
-  if (has_yielded() && !is_standalone_replica()) Resume();
-}
-
 // Whether a complete AOF has taken the place of the files that were deleted.
 bool AppendOnlyFile::WasReplaced() const {
   if (config_.has_bus()) return false;
@@ -387,8 +383,11 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
 
 // ---- rewriting
 
-bool AppendOnlyFile::StartRewrite() {
+bool AppendOnlyFile::StartRewrite(bool is_requested) {
   assert(!rewriting());
+  // No write depends on such a rewrite, so a lock that only seems taken costs nothing.
+  spares_other_server_ = is_requested && (attached_ || !config_.appendonly);
+  if (has_yielded() && is_requested && !is_standalone_replica()) Resume();
   if (has_yielded()) {
     log::Warning("Cannot start rewriting the append-only file: another server is using it");
     return false;
@@ -413,8 +412,12 @@ void AppendOnlyFile::CreateRewriteFiles() {
                               : feed_.is_file_empty() ? Appending::kToEmptyIncrement
                                                       : Appending::kYes;
   const auto result = std::make_shared<std::optional<RewriteFiles>>();
-  disk_.Run([result, log = log_, &files = files_, paths = PathsOf(config_),
-             appending] { result->emplace(StartRewriteOf(*log, files, paths, appending)); },
+  const auto start = [result, log = log_, &files = files_, paths = PathsOf(config_), appending, spares = spares_other_server_] {
+    const bool is_in_use = spares && !files.ChangeAofLock(DataFiles::AofLock::kTest);
+    result->emplace(is_in_use ? persistence::Status::Invalid("another server has its lock", paths.Directory())
+                              : StartRewriteOf(*log, files, paths, appending));
+  };
+  disk_.Run(start,
             [this, result, log = log_, rewrite = ++rewrites_] {
               if (log == log_) OnRewriteFiles(std::move(**result), rewrite == rewrites_);
             });

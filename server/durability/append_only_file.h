@@ -58,7 +58,6 @@ class AppendOnlyFile final : private StreamSink {
   bool has_lock() const { return sharing_.has_lock(); }
   bool has_yielded() const { return sharing_.has_yielded(); }
   void WatchOtherServers(bool is_link_up);  // every 100 ms
-  void ReclaimFiles();                      // before a rewrite that a client has requested
 
   // ---- the turn
   // `saving`: an RDB file is being written as well.
@@ -83,7 +82,8 @@ class AppendOnlyFile final : private StreamSink {
 
   // ---- rewriting
   // False = it cannot begin, which is logged. Otherwise it begins once the disk thread has created its files.
-  bool StartRewrite();
+  // `is_requested`: by a client.
+  bool StartRewrite(bool is_requested = false);
   bool is_starting_rewrite() const { return step_ == RewriteStep::kWaiting || step_ == RewriteStep::kCreatingFiles; }
   bool last_start_failed() const { return last_start_failed_; }
   // A slice of work on the loop; true while more can be done at once.
@@ -217,7 +217,7 @@ class AppendOnlyFile final : private StreamSink {
   RewriteStep step_ = RewriteStep::kNone;
   uint64_t rewrites_ = 0;      // that were started or given up; the disk thread's results for earlier ones are ignored
   bool awaits_files_ = false;  // of a rewrite, even one that was given up
-  bool last_start_failed_ = false;
+  bool last_start_failed_ = false, spares_other_server_ = false;
   std::unique_ptr<BackgroundSave> rewrite_;  // in kWritingBase; the next four are of the last that began
   persistence::AofBaseFormat rewrite_format_ = persistence::AofBaseFormat::kRdb;
   uint64_t rewritten_up_to_ = 0;

@@ -397,8 +397,7 @@ Durability::Started Durability::StartRewrite() {
     rewrite_scheduled_ = true;
     return Started::kScheduled;
   }
-  aof_.ReclaimFiles();
-  return aof_.StartRewrite() ? Started::kYes : Started::kFailed;
+  return aof_.StartRewrite(/*is_requested=*/true) ? Started::kYes : Started::kFailed;
 }
 
 void Durability::ReplyWhenRewriteHasBegun(CommandContext& ctx, const StartReply& reply) {

@@ -46,7 +46,9 @@ Error Durability::LoadAtStart() {
 Error Durability::LoadNewestFiles() {
   const FoundFiles& found = start_->found;
   const Source named = config_.appendonly ? Source::kAof : Source::kRdb;
-  Source source = found.Choose(config_.appendonly, !config_.save.empty());
+  // A start from the RDB file would replace the AOF under that server.
+  const bool joins_other_server = config_.appendonly && !found.aof.empty() && !aof_.has_lock();
+  Source source = joins_other_server ? Source::kAof : found.Choose(config_.appendonly, !config_.save.empty());
   if (source == Source::kAof && named != source)
     log::Notice("Loading the AOF, although appendonly is off: it has newer data than {}. To avoid that, move {} away",
                 config_.dbfilename, config_.appenddirname);
@@ -55,7 +57,7 @@ Error Durability::LoadNewestFiles() {
                 found.aof.empty() ? "there is no AOF yet" : "it has newer data than the AOF");
   if (source == Source::kRdb) FindCrashLog();
   Error error = Load(source);
-  if (!error && source == Source::kAof && !loop_.stopped() && services_.keyspace.size() == 0 &&
+  if (!error && source == Source::kAof && !joins_other_server && !loop_.stopped() && services_.keyspace.size() == 0 &&
       !services_.keyspace.HasSectionItems() && found.IsRdbForEmptyServer(start_->is_aof_unused)) {
     log::Notice("Loading {}, because the AOF holds no data", config_.dbfilename);
     error = Load(source = Source::kRdb);

@@ -239,9 +239,33 @@ def test_the_new_server_writes_the_aof_again_after_a_rewrite_by_the_old_one(opti
 
 def displaced_by_the_new_server(binary, **settings):
     old, new = overlapping_servers(binary, **settings)
-    rewrite(new)
+    for value in ("no", "yes"):
+        new.call("CONFIG", "SET", "appendonly", value)
+    until_rewritten(new)
     eventually(lambda: "writes no AOF for now" in old.log(), 30, "the old server notices the rewrite")
     return old, new
+
+
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_a_second_server_does_not_rewrite_the_aof_of_the_first(options, appendonly):
+    first = Server(options.server, **AOF).start()
+    second = Server(options.server, directory=first.directory, appendonly=appendonly).start()
+    eventually(lambda: second.client()("BGREWRITEAOF") and "another server has its lock" in second.log(), 30, "the rewrite is refused")
+    for server, key in ((first, "a"), (second, "b")):
+        server.call("SET", key, 1)
+        server.kill()
+    equal(keys(first.start()), ["a", "b"] if appendonly == "yes" else ["a"])
+
+
+def test_a_second_server_joins_an_aof_that_is_still_empty(options):
+    first = Server(options.server, **AOF).start()
+    first.call("SAVE")
+    os.utime(first.path("dump.rdb"), (0, 0))  # so that it seems to be another server's
+    second = Server(options.server, directory=first.directory, **AOF).start()
+    for server, key in ((first, "a"), (second, "b")):
+        server.call("SET", key, 1)
+        server.kill()
+    equal(keys(first.start()), ["a", "b"])
 
 
 def test_a_last_write_of_the_old_server_does_not_displace_the_new_ones_aof(options):
