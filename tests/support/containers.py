@@ -20,6 +20,7 @@ from .process import Server, at_end, converse, run, temporary_directory
 from .scenario import ROOT, Skip
 
 BASE = "debian:bookworm-slim"
+_LOCAL_CERTIFICATES = "/usr/local/share/ca-certificates"
 _LABEL = "tessera-test"
 
 
@@ -112,6 +113,8 @@ class Engine:
         """The image that the Dockerfile of a directory describes, under that name."""
         if self.command == "podman":
             arguments += ("--format", "docker")  # The OCI format has no health checks.
+            if os.path.isdir(_LOCAL_CERTIFICATES):  # Downloads in the build may go through this machine's proxy.
+                arguments += ("--volume", f"{_LOCAL_CERTIFICATES}:{_LOCAL_CERTIFICATES}:ro")
         image = f"localhost/{name}:{os.getpid()}"
         self("build", *arguments, "--label", f"{_LABEL}={os.getpid()}", "-t", image, context, timeout_s=3600)
         return image
