@@ -47,7 +47,7 @@ include(server/base/processor/processor.cmake)
 option(TESSERA_WERROR "Treat warnings as errors" OFF)
 
 # The largest units need this much memory. Ninja keeps to a pool whatever -j says.
-set(megabytes_per_job 1600)
+set(megabytes_per_job 1700)
 if(TESSERA_SANITIZE)
   set(megabytes_per_job 2500)
 endif()
@@ -90,6 +90,10 @@ endif()
 # The programs must run where only Debian's older libstdc++ is installed. Debian's own libraries keep using that one.
 if(NOT TESSERA_SANITIZE AND NOT BUILD_SHARED_LIBS)
   add_link_options(-static-libstdc++ LINKER:--exclude-libs,libstdc++.a)
+else()  # these builds are never installed
+  execute_process(COMMAND g++ -print-file-name=libstdc++.so OUTPUT_VARIABLE libstdcxx OUTPUT_STRIP_TRAILING_WHITESPACE)
+  file(REAL_PATH ${libstdcxx} libstdcxx)
+  cmake_path(GET libstdcxx PARENT_PATH CMAKE_BUILD_RPATH)
 endif()
 
 find_package(Threads REQUIRED)
