@@ -385,7 +385,7 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
 
 bool AppendOnlyFile::StartRewrite(bool is_requested) {
   assert(!rewriting());
-  // No write depends on such a rewrite, so a lock that only seems taken costs nothing.
+  // No write depends on such a rewrite, so a lock that only seems taken loses none.
   spares_other_server_ = is_requested && (attached_ || !config_.appendonly);
   if (has_yielded() && is_requested && !is_standalone_replica()) Resume();
   if (has_yielded()) {
@@ -412,15 +412,21 @@ void AppendOnlyFile::CreateRewriteFiles() {
                               : feed_.is_file_empty() ? Appending::kToEmptyIncrement
                                                       : Appending::kYes;
   const auto result = std::make_shared<std::optional<RewriteFiles>>();
-  const auto start = [result, log = log_, &files = files_, paths = PathsOf(config_), appending, spares = spares_other_server_] {
-    const bool is_in_use = spares && !files.ChangeAofLock(DataFiles::AofLock::kTest);
-    result->emplace(is_in_use ? persistence::Status::Invalid("another server has its lock", paths.Directory())
-                              : StartRewriteOf(*log, files, paths, appending));
+  const auto start = [result, log = log_, &files = files_, paths = PathsOf(config_), appending,
+                      spares = spares_other_server_] {
+    if (!spares || files.ChangeAofLock(DataFiles::AofLock::kTest))
+      result->emplace(StartRewriteOf(*log, files, paths, appending));
   };
-  disk_.Run(start,
-            [this, result, log = log_, rewrite = ++rewrites_] {
-              if (log == log_) OnRewriteFiles(std::move(**result), rewrite == rewrites_);
-            });
+  disk_.Run(start, [this, result, log = log_, rewrite = ++rewrites_] {
+    if (log != log_) return;
+    if (*result) return OnRewriteFiles(std::move(**result), rewrite == rewrites_);
+    awaits_files_ = false;
+    if (rewrite != rewrites_) return;
+    // This is no failure of the disk, so it does not delay automatic rewrites.
+    log::Warning("Cannot start rewriting the append-only file: another server has its lock");
+    step_ = RewriteStep::kNone;
+    last_start_failed_ = true;
+  });
 }
 
 void AppendOnlyFile::OnRewriteFiles(RewriteFiles files, bool is_wanted) {

@@ -55,10 +55,7 @@ void CrashLog::Start(const persistence::CrashLogPlan& loaded) {
 void CrashLog::ContinueLoaded(const persistence::CrashLogPlan& loaded, const std::string& rdb_id,
                               int64_t expired_at_ms) {
   if (!Attach()) return;
-  if (loaded.files.empty()) {
-    files_.MarkLoadedRdb();
-    return AddSnapshot(rdb_id, expired_at_ms);
-  }
+  if (loaded.files.empty()) return AddSnapshot(rdb_id, expired_at_ms);
   snapshots_.push_back({.id = rdb_id, .file = loaded.first, .logged = 0});
   file_ = loaded.last();
   BeginFile(persistence::AofFollowsLine(loaded.files.back().bytes));
@@ -80,7 +77,6 @@ void CrashLog::AddSnapshot(const std::string& id, int64_t expired_at_ms) {
 }
 
 void CrashLog::OnSaved(const std::string& id) {
-  owes_snapshot_ = false;
   if (!files_.IsHome(config_)) return;
   awaits_regular_save_ = false;
   const auto saved = std::ranges::find(snapshots_, id, &Snapshot::id);
@@ -100,20 +96,20 @@ void CrashLog::OnSaved(const std::string& id) {
       {});
 }
 
-void CrashLog::OnSaveFailed(const persistence::Status& why) {
-  // The free space of a volume does not show a quota. The next attempt needs the room more than the log does.
-  const bool lacks_room = why.code() == ENOSPC || why.code() == EDQUOT;
-  owes_snapshot_ = false;
-  Pause("its snapshot could not be saved", /*unless_loadable=*/!lacks_room);
-  if (lacks_room) GiveRoomToSnapshot();
+void CrashLog::OnSaveFailed(const persistence::Status& why, bool is_own) {
+  Pause("its snapshot could not be saved", /*unless_loadable=*/true);
+  // The free space of a volume does not show a quota.
+  if (!is_own && (why.code() == ENOSPC || why.code() == EDQUOT)) GiveUpRoom();
 }
 
-// The files may have the only copy of their writes. So they go only if a snapshot can take their place.
-void CrashLog::GiveRoomToSnapshot() {
-  const uint64_t bytes = logged_ - removed_;
-  if (!has_files_ || volume_.free_bytes + bytes < volume_.files.rdb_bytes) return;
+void CrashLog::MakeRoomForSave() {
+  if (volume_.free_bytes < SnapshotBytes()) GiveUpRoom();
+}
+
+void CrashLog::GiveUpRoom() {
+  if (!has_files_ || !feed_) return;
+  Pause(kCrashLogLacksRoom);
   Discard();
-  owes_snapshot_ = bytes != 0;
 }
 
 bool CrashLog::WantsSnapshot() const {
@@ -123,7 +119,6 @@ bool CrashLog::WantsSnapshot() const {
   constexpr size_t kFilesMax = 16;     // each snapshot that is sent begins one
   if (!feed_ || awaits_aof_ || !ReasonForOff().empty() || !volume_.files.is_own_rdb || awaits_regular_save_)
     return false;
-  if (owes_snapshot_) return true;
   if (loop_.now().mono_ms() < paused_ms_ + retry_after_ms_) return false;
   // A snapshot also frees the room that the log itself has taken.
   const uint64_t bytes = logged_ - removed_;
@@ -269,7 +264,8 @@ void CrashLog::OnMeasured(Volume volume) {
   logged_max_ = logged_ + (Room() / 2);  // other servers may be writing to the volume too
   if (volume_.is_file_missing) Pause("its file was deleted");
   if (is_attached_ && !Obstacle().empty()) Pause(Obstacle());
-  if (volume_.free_bytes < 2 * SnapshotBytes()) GiveRoomToSnapshot();
+  // A full synchronisation needs room too, and the primary has a replica's writes.
+  if (services_.server_state.is_replica() && volume_.free_bytes < 2 * SnapshotBytes()) GiveUpRoom();
 }
 
 uint64_t CrashLog::SnapshotBytes() const {

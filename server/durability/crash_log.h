@@ -38,7 +38,10 @@ class CrashLog final : private StreamSink {
   void BeginSend(const std::string& id);
   // dbfilename has been replaced. `id` is empty for a snapshot that BeginSave was not told about.
   void OnSaved(const std::string& id);
-  void OnSaveFailed(const persistence::Status& why);
+  // `is_own`: only the log wanted that snapshot.
+  void OnSaveFailed(const persistence::Status& why, bool is_own);
+  // Before a save that Redis would make too. The log must not be the reason that it fails.
+  void MakeRoomForSave();
   // Whether the log needs a snapshot to resume or to get shorter, and may have one now.
   bool WantsSnapshot() const;
   // The dataset changes in a way that the stream does not show.
@@ -103,7 +106,7 @@ class CrashLog final : private StreamSink {
   void BeginFile(std::string head);
   void AddSnapshot(const std::string& id, int64_t expired_at_ms);
   void Detach();
-  void GiveRoomToSnapshot();
+  void GiveUpRoom();
 
   EventLoop& loop_;
   DiskThread& disk_;
@@ -117,7 +120,6 @@ class CrashLog final : private StreamSink {
   PositionRecorder positions_;
   bool is_in_memory_ = false;  // dir
   bool is_attached_ = false, has_files_ = false, awaits_aof_ = false, awaits_regular_save_ = false;
-  bool owes_snapshot_ = false;      // for the writes of files that were removed to make room
   std::deque<Snapshot> snapshots_;  // that the files continue up to now, oldest first
   uint64_t file_ = 0;               // the number of the last one
   uint64_t logged_ = 0, removed_ = 0, sealed_ = 0;

@@ -24,6 +24,7 @@ namespace tessera {
 namespace {
 
 constexpr int64_t kNsPerSecond = 1'000'000'000;
+constexpr int64_t kRdbReserveBytes = 16 << 10;
 
 int64_t Nanoseconds(const timespec& time) { return (time.tv_sec * kNsPerSecond) + time.tv_nsec; }
 
@@ -37,13 +38,9 @@ DataFile IdentifyRdb(const std::string& path) {
 
 // See DataFile::WasWrittenSince. Not every volume can do this.
 void ReserveBeyondEnd(persistence::FileSystem& volume, const std::string& path) {
-  constexpr uint64_t kBytes = 16 << 10;
-  std::error_code error;
-  const auto modified = std::filesystem::last_write_time(path, error);
   const auto file = volume.Open(path, persistence::OpenMode::kOverwrite);
   const auto size = file.ok() ? (*file)->Size() : file.status();
-  if (!size.ok() || StatDataFile(path).allocated_bytes >= *size + kBytes) return;
-  if ((*file)->Reserve(*size + kBytes).ok()) std::filesystem::last_write_time(path, modified, error);
+  if (size.ok()) static_cast<void>((*file)->Reserve(*size + kRdbReserveBytes));
 }
 
 // Without room for the next save and the next rewrite, the server would refuse writes.
@@ -63,10 +60,11 @@ std::string NameForKept(const std::string& name, bool was_found) {
 DataFile StatDataFile(const std::string& path) {
   struct stat file = {};
   if (stat(path.c_str(), &file) != 0) return {};
+  const int64_t beyond_end = (file.st_blocks * S_BLKSIZE) - file.st_size;
   return {.id = {},
           .stamp = {.inode = file.st_ino, .modified_ns = Nanoseconds(file.st_mtim)},
           .changed_ns = Nanoseconds(file.st_ctim),
-          .allocated_bytes = static_cast<uint64_t>(file.st_blocks) * S_BLKSIZE};
+          .reserved_bytes = beyond_end < kRdbReserveBytes ? 0 : beyond_end};
 }
 
 // ---- start and stop
@@ -198,16 +196,7 @@ std::optional<DataFiles::State> DataFiles::Look(bool waits) {
   return State{.has_lock = record_file_.is_held(),
                .is_lock_taken = record_file_.is_taken(),
                .rdb_id = rdb.id,
-               .rdb_bytes = rdb.allocated_bytes,
                .is_own_rdb = IsOwn(rdb)};
-}
-
-void DataFiles::MarkLoadedRdb() {
-  const std::scoped_lock lock(mutex_);
-  if (!IsOwn(PresentRdb())) return;
-  ReserveBeyondEnd(volume_, rdb_path_);
-  record_.rdbs = {PresentRdb()};
-  WriteRecord();
 }
 
 void DataFiles::BeginSnapshot(bool replaces_aof) {

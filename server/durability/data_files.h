@@ -51,15 +51,12 @@ class DataFiles final : public persistence::FileSystem {
   // ---- the RDB file
   struct State {
     bool has_lock = false, is_lock_taken = false;
-    std::string rdb_id;  // empty if there is no file
-    uint64_t rdb_bytes = 0;
+    std::string rdb_id;       // empty if there is no file
     bool is_own_rdb = false;  // this server has loaded, saved or sent it, or has found none
   };
   // It records changes that leave the file this server's own. Without `waits`, there is no result while another thread
   // is in this object.
   std::optional<State> Look(bool waits);
-  // A crash log begins on the loaded file, so the next start must be able to tell that file from a copy.
-  void MarkLoadedRdb();
   // A snapshot for dbfilename begins. `replaces_aof`: no AOF is being written.
   void BeginSnapshot(bool replaces_aof);
   void NoteSentSnapshot(std::string id);

@@ -26,14 +26,14 @@ DataFile ParseDataFile(const std::vector<std::string_view>& fields) {
   DataFile file = {.id = std::string(fields[1] == kNoRdbId ? "" : fields[1]),
                    .stamp = ParseStamp(fields[2], fields[3])};
   const bool is_valid =
-      cluster::ParseNumber(fields[4], file.changed_ns) && cluster::ParseNumber(fields.back(), file.allocated_bytes);
-  if (!is_valid) file.allocated_bytes = 0;
+      cluster::ParseNumber(fields[4], file.changed_ns) && cluster::ParseNumber(fields.back(), file.reserved_bytes);
+  if (!is_valid) file.reserved_bytes = 0;
   return file;
 }
 
 std::string FormatDataFile(const DataFile& file) {
   return fmt::format("{} {} {} {} {}", file.exists() ? file.id : kNoRdbId, file.stamp.inode, file.stamp.modified_ns,
-                     file.changed_ns, file.allocated_bytes);
+                     file.changed_ns, file.reserved_bytes);
 }
 
 }  // namespace
@@ -102,8 +102,11 @@ bool FoundFiles::IsRdbInAof() const {
 }
 
 bool FoundFiles::IsRdbPutBack(const DataFile& log) const {
-  const bool is_fetched = rdb.id == record.sent_rdb && rdb.changed_ns <= log.stamp.modified_ns;
-  return !is_copy && !IsRdbRecorded() && !is_fetched;
+  if (is_copy) return false;
+  if (rdb.id == record.sent_rdb) return !IsRdbRecorded() && rdb.changed_ns > log.stamp.modified_ns;
+  // Without reserved space, a chown cannot be told from `cp -p`. The start then loads what Redis would.
+  const bool may_be_copied_over = rdb.reserved_bytes == 0 && !std::ranges::contains(record.rdbs, rdb);
+  return !IsRdbRecorded() || may_be_copied_over;
 }
 
 bool FoundFiles::IsRdbForEmptyServer(bool is_aof_unused) const {

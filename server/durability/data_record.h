@@ -21,13 +21,13 @@ struct FileStamp {
 struct DataFile {
   std::string id;  // see persistence/rdb/rdb_id.h; empty if there is no file
   FileStamp stamp;
-  int64_t changed_ns = 0;  // when it or its attributes last changed
-  uint64_t allocated_bytes = 0;
+  int64_t changed_ns = 0;      // when it or its attributes last changed
+  int64_t reserved_bytes = 0;  // beyond its end
   bool exists() const { return !id.empty(); }
-  // `cp -p` of an earlier copy keeps the stamp, as a chown does. But it frees the space that the server has reserved
+  // `cp -p` of an earlier copy keeps the stamp, as a chown does. But it frees the space that a save has reserved
   // beyond the file's end.
   bool WasWrittenSince(const DataFile& earlier) const {
-    return stamp != earlier.stamp || (changed_ns != earlier.changed_ns && allocated_bytes != earlier.allocated_bytes);
+    return stamp != earlier.stamp || (changed_ns != earlier.changed_ns && reserved_bytes != earlier.reserved_bytes);
   }
   bool operator==(const DataFile&) const = default;
 };

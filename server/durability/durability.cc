@@ -234,7 +234,10 @@ SnapshotOptions Durability::PrepareSave(SaveReason reason) {
   save_.reset();
   save_reason_ = reason;
   dirty_at_save_start_ = services_.stats.dirty;
-  if (reason != SaveReason::kCrashLog) ++saves_started_;
+  if (reason != SaveReason::kCrashLog) {
+    ++saves_started_;
+    crash_log_.MakeRoomForSave();
+  }
   disk_.Run([&files = files_, replaces_aof = !aof_.loadable()] { files.BeginSnapshot(replaces_aof); }, {});
   SnapshotOptions options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
   // The earlier changes of a transaction reach the stream only after this. A replay may repeat them after FLUSHALL.
@@ -345,7 +348,7 @@ Durability::Cancelled Durability::CancelBackgroundSave() {
 }
 
 void Durability::SaveEnded(const persistence::Status& status) {
-  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed(status);
+  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed(status, /*is_own=*/save_reason_ == SaveReason::kCrashLog);
   if (save_reason_ == SaveReason::kCrashLog) {
     // Clients see only the saves that Redis would make.
     if (!status.ok()) log::Warning("Cannot save {} for the crash log: {}", config_.dbfilename, status.text());
@@ -529,7 +532,7 @@ void Durability::KeepReceivedRdb(std::unique_ptr<persistence::File> rdb, std::st
   ++received_rdbs_;
   disk_.Run(keep, [this, status, id] {
     --received_rdbs_;
-    status->ok() ? crash_log_.OnSaved(id) : crash_log_.OnSaveFailed(*status);
+    status->ok() ? crash_log_.OnSaved(id) : crash_log_.OnSaveFailed(*status, /*is_own=*/false);
   });
 }
 

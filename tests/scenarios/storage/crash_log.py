@@ -305,22 +305,20 @@ def test_the_log_leaves_room_for_snapshots(options):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("saved_kb", [1, 2000], ids=["a snapshot fits in its place", "none fits"])
-def test_a_start_on_a_full_volume_keeps_the_logged_writes(options, saved_kb):
+def test_the_log_stays_on_a_full_volume_until_a_save_needs_its_room(options):
     volume = Volume("ext4", 32)
     server = server_in(options.server, dir=volume.path)
-    server.call("SET", "a:0", os.urandom(saved_kb << 10))
+    server.call("SET", "a:0", os.urandom(2 << 20))
     server.call("SAVE")
     server.call("SET", "b:0", "x" * 500_000)
     until_logged(server)
-    server.kill()
     volume.fill()
-    equal(prefixes(server.start()), "ab")
-    eventually(lambda: "The crash log is paused" in server.log(), 30, "the server looks at its volume")
-    if saved_kb == 1:
-        eventually(lambda: b"b:0" in Path(volume.path, "dump.rdb").read_bytes(), 30, "a snapshot has the writes")
-    server.kill()
-    equal(prefixes(server.start()), "ab")
+    for _ in range(2):
+        server.kill()
+        equal(prefixes(server.start()), "ab")
+        eventually(lambda: "The crash log is paused" in server.log(), 30, "the server looks at its volume")
+    server.call("DEL", "a:0")
+    equal((server.terminate(), prefixes(server.start())), (0, "b"))
 
 
 @pytest.mark.extended
