@@ -46,9 +46,10 @@ void CrashLog::Start(const persistence::CrashLogPlan& loaded) {
     logged_ = loaded.bytes;
     persistence::TrimCrashLog(files_, files_.rdb_path(), loaded.first, has_files_ ? loaded.last() : 0);
   }
-  if (config_.states_persistence) return;
-  thread_ = std::make_unique<DiskThread>(loop_);
-  feed_.emplace(standby_, *thread_, files_);
+  if (!config_.states_persistence) {
+    thread_ = std::make_unique<DiskThread>(loop_);
+    feed_.emplace(standby_, *thread_, files_);
+  }
   OnMeasured(*Measure(files_, 0, /*waits=*/true));
 }
 
@@ -102,12 +103,8 @@ void CrashLog::OnSaveFailed(const persistence::Status& why, bool is_own) {
   if (!is_own && (why.code() == ENOSPC || why.code() == EDQUOT)) GiveUpRoom();
 }
 
-void CrashLog::MakeRoomForSave() {
-  if (volume_.free_bytes < SnapshotBytes()) GiveUpRoom();
-}
-
 void CrashLog::GiveUpRoom() {
-  if (!has_files_ || !feed_) return;
+  if (!has_files_) return;
   Pause(kCrashLogLacksRoom);
   Discard();
 }
@@ -264,8 +261,9 @@ void CrashLog::OnMeasured(Volume volume) {
   logged_max_ = logged_ + (Room() / 2);  // other servers may be writing to the volume too
   if (volume_.is_file_missing) Pause("its file was deleted");
   if (is_attached_ && !Obstacle().empty()) Pause(Obstacle());
-  // A full synchronisation needs room too, and the primary has a replica's writes.
-  if (services_.server_state.is_replica() && volume_.free_bytes < 2 * SnapshotBytes()) GiveUpRoom();
+  // Snapshots and AOFs need the room. A short log hardly hinders them, and may have the only copy of its writes.
+  constexpr uint64_t kShortLogBytes = 1 << 20;
+  if (volume_.free_bytes < 2 * SnapshotBytes() && logged_ - removed_ > kShortLogBytes) GiveUpRoom();
 }
 
 uint64_t CrashLog::SnapshotBytes() const {

@@ -40,8 +40,7 @@ class CrashLog final : private StreamSink {
   void OnSaved(const std::string& id);
   // `is_own`: only the log wanted that snapshot.
   void OnSaveFailed(const persistence::Status& why, bool is_own);
-  // Before a save that Redis would make too. The log must not be the reason that it fails.
-  void MakeRoomForSave();
+  bool has_files() const { return has_files_; }
   // Whether the log needs a snapshot to resume or to get shorter, and may have one now.
   bool WantsSnapshot() const;
   // The dataset changes in a way that the stream does not show.

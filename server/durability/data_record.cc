@@ -102,11 +102,10 @@ bool FoundFiles::IsRdbInAof() const {
 }
 
 bool FoundFiles::IsRdbPutBack(const DataFile& log) const {
-  if (is_copy) return false;
-  if (rdb.id == record.sent_rdb) return !IsRdbRecorded() && rdb.changed_ns > log.stamp.modified_ns;
+  const bool was_fetched = rdb.id == record.sent_rdb && rdb.changed_ns <= log.stamp.modified_ns;
   // Without reserved space, a chown cannot be told from `cp -p`. The start then loads what Redis would.
   const bool may_be_copied_over = rdb.reserved_bytes == 0 && !std::ranges::contains(record.rdbs, rdb);
-  return !IsRdbRecorded() || may_be_copied_over;
+  return !is_copy && !was_fetched && (!IsRdbRecorded() || may_be_copied_over);
 }
 
 bool FoundFiles::IsRdbForEmptyServer(bool is_aof_unused) const {

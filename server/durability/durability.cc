@@ -234,10 +234,7 @@ SnapshotOptions Durability::PrepareSave(SaveReason reason) {
   save_.reset();
   save_reason_ = reason;
   dirty_at_save_start_ = services_.stats.dirty;
-  if (reason != SaveReason::kCrashLog) {
-    ++saves_started_;
-    crash_log_.MakeRoomForSave();
-  }
+  if (reason != SaveReason::kCrashLog) ++saves_started_;
   disk_.Run([&files = files_, replaces_aof = !aof_.loadable()] { files.BeginSnapshot(replaces_aof); }, {});
   SnapshotOptions options = OwnFileOptions(config_, services_.keyspace, services_.server_state, stream_, now_s());
   // The earlier changes of a transaction reach the stream only after this. A replay may repeat them after FLUSHALL.
@@ -576,7 +573,10 @@ Error Durability::FinishForShutdown(LastFiles wanted) {
     log::Notice("Not saving: this server has changed nothing, and {} is not its own", config_.dbfilename);
   } else if (wanted.rdb) {
     log::Notice("Saving the final RDB snapshot before exiting.");
-    if (Error error = Save()) return error;
+    const bool had_log = crash_log_.has_files();
+    Error error = Save();
+    if (error && had_log && !crash_log_.has_files()) error = Save();  // the log has given up its room
+    if (error) return error;
     wanted.discards_crash_log |= files_.IsHome(config_);
   }
   if (!wanted.discards_crash_log || start_ != nullptr) return {};

@@ -21,6 +21,7 @@ from support.folders import (
     server_in,
     until_logged,
     until_on,
+    until_rewritten,
     write,
 )
 from support.process import Server, run, temporary_directory
@@ -319,6 +320,26 @@ def test_the_log_stays_on_a_full_volume_until_a_save_needs_its_room(options):
         eventually(lambda: "The crash log is paused" in server.log(), 30, "the server looks at its volume")
     server.call("DEL", "a:0")
     equal((server.terminate(), prefixes(server.start())), (0, "b"))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("restarts", [False, True])
+def test_the_log_gives_its_room_to_a_new_aof(options, restarts):
+    volume = Volume("ext4", 64)
+    server = server_in(options.server, dir=volume.path)
+    for _ in range(3):
+        server.call("SET", "a:0", os.urandom(1 << 20))
+    until_logged(server)
+    volume.fill()
+    if restarts:
+        server.kill()
+        server.start(**AOF)
+    else:
+        eventually(lambda: not glob.glob(f"{volume.path}/*.incr"), 30, "the log is removed")
+        server.call("CONFIG", "SET", "appendonly", "yes")
+    until_rewritten(server)
+    server.call("SET", "b:0", 1)
+    equal(prefixes(server), "ab")
 
 
 @pytest.mark.extended
