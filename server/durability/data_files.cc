@@ -69,6 +69,9 @@ DataFile StatDataFile(const std::string& path) {
 
 // ---- start and stop
 
+DataFiles::DataFiles(persistence::FileSystem& volume)
+    : volume_(volume), aof_(AppendOnlyFile::PathsOf(config::Config())) {}
+
 Error DataFiles::Prepare(config::Config& config) {
   RemoveLeftImages(*this, ".");
   if (Error error = ChooseNodeFileNames(config, record_file_, aof_lock_)) return error;
@@ -78,13 +81,13 @@ Error DataFiles::Prepare(config::Config& config) {
   dbfilename_ = config.dbfilename;
   working_directory_ = std::filesystem::current_path(error);
   rdb_path_ = persistence::JoinPath(working_directory_, dbfilename_);
+  aof_ = AppendOnlyFile::PathsOf(config);
   if (aof_lock_.is_held()) aof_lock_.Write(dbfilename_ + "\n");
-  return FinishOldTakeover(AppendOnlyFile::PathsOf(config)).text();
+  return FinishOldTakeover(aof_).text();
 }
 
-FoundFiles DataFiles::Find(persistence::AofPaths aof_paths) {
+FoundFiles DataFiles::Find() {
   const std::scoped_lock lock(mutex_);
-  aof_ = std::move(aof_paths);
   // A start that fails must leave a new directory as it was.
   const FileStamp stamp = StatDataFile(record_file_.path()).stamp;
   if (stamp != FileStamp()) record_file_.TryLock();

@@ -30,7 +30,7 @@ DataFile StatDataFile(const std::string& path);
 class DataFiles final : public persistence::FileSystem {
  public:
   // Without Prepare, it keeps no record, and only passes the calls on to `volume`.
-  explicit DataFiles(persistence::FileSystem& volume) : volume_(volume) {}
+  explicit DataFiles(persistence::FileSystem& volume);
 
   // ---- start and stop
   // Chooses the names of the files (node_file_names.h). The process must be in dir. An error must stop the start.
@@ -38,7 +38,7 @@ class DataFiles final : public persistence::FileSystem {
   const std::string& rdb_path() const { return rdb_path_; }  // absolute
   // Whether dir and dbfilename are those of the start. It does not block.
   bool IsHome(const config::Config& config) const { return config.dir == dir_ && config.dbfilename == dbfilename_; }
-  FoundFiles Find(persistence::AofPaths aof_paths);
+  FoundFiles Find();
   struct Loaded {
     bool rdb = false, aof = false;
     bool continues_aof = false;

@@ -345,8 +345,9 @@ Durability::Cancelled Durability::CancelBackgroundSave() {
 }
 
 void Durability::SaveEnded(const persistence::Status& status) {
-  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed(status, /*is_own=*/save_reason_ == SaveReason::kCrashLog);
-  if (save_reason_ == SaveReason::kCrashLog) {
+  const bool is_for_crash_log = save_reason_ == SaveReason::kCrashLog;
+  status.ok() ? crash_log_.OnSaved(saved_id_) : crash_log_.OnSaveFailed(status, is_for_crash_log);
+  if (is_for_crash_log) {
     // Clients see only the saves that Redis would make.
     if (!status.ok()) log::Warning("Cannot save {} for the crash log: {}", config_.dbfilename, status.text());
     return save_.reset();

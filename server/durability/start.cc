@@ -31,7 +31,7 @@ Error Durability::LoadAtStart() {
   figures_.last_save_s = now_s();
   last_save_try_s_ = loop_.now().mono_ms() / 1000;
   start_ = std::make_unique<Start>();
-  start_->found = files_.Find(AppendOnlyFile::PathsOf(config_));
+  start_->found = files_.Find();
   if (config_.appendonly)
     if (auto status = aof_.Open(); !status.ok())
       return fmt::format("Cannot open the append-only files: {}", status.text());

@@ -7,7 +7,6 @@
 #include "server/clients/clients.h"
 #include "server/clients/pubsub.h"
 #include "server/config/config.h"
-#include "server/durability/durability.h"
 #include "server/execution/eviction.h"
 #include "server/execution/footprint.h"
 #include "server/execution/offload/work.h"
@@ -105,7 +104,6 @@ bool BufferBudget::MayReceive(const Session& session, size_t received_bytes, siz
   if (clients_to_drop_.contains(session.id)) return false;
   if (claims_.IsWaiting(session.id)) return false;
   MayDelay();
-  services_.durability.ExpectRequest(received_bytes + missing_bytes);
   // The request is still in its buffer when it is copied to the keyspace, the stream, and each reader of the stream.
   const size_t readers = size_t{services_.config.appendonly} + size_t{services_.server_state.has_backlog()};
   const size_t copies = readers == 0 ? 1 : 2 + readers;

@@ -17,6 +17,7 @@
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_imports.h"
 #include "server/config/config.h"
+#include "server/durability/durability.h"
 #include "server/execution/buffer_budget.h"
 #include "server/execution/command_accounting.h"
 #include "server/execution/dispatcher.h"
@@ -127,6 +128,7 @@ void Connection::PostRead() {
   // The input is then a pipeline that waits, and not one request.
   if (close_after_reply_ || session_.is_blocked() || (!has_claim_ && (reads_slowly_ || resume_posted_))) return true;
   has_claim_ = true;
+  frontend_.services().durability.ExpectRequest(received + missing);
   return buffers.MayReceive(session_, received, missing);
 }
 
