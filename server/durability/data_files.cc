@@ -69,9 +69,6 @@ DataFile StatDataFile(const std::string& path) {
 
 // ---- start and stop
 
-DataFiles::DataFiles(persistence::FileSystem& volume)
-    : volume_(volume), aof_(AppendOnlyFile::PathsOf(config::Config())) {}
-
 Error DataFiles::Prepare(config::Config& config) {
   RemoveLeftImages(*this, ".");
   if (Error error = ChooseNodeFileNames(config, record_file_, aof_lock_)) return error;

@@ -13,6 +13,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "persistence/aof/aof_log.h"
@@ -29,8 +30,9 @@ DataFile StatDataFile(const std::string& path);
 
 class DataFiles final : public persistence::FileSystem {
  public:
-  // Without Prepare, it keeps no record, and only passes the calls on to `volume`.
-  explicit DataFiles(persistence::FileSystem& volume);
+  // Without Prepare, it keeps no record, and only passes the calls on to `volume`. Prepare replaces `aof`.
+  explicit DataFiles(persistence::FileSystem& volume, persistence::AofPaths aof = {})
+      : volume_(volume), aof_(std::move(aof)) {}
 
   // ---- start and stop
   // Chooses the names of the files (node_file_names.h). The process must be in dir. An error must stop the start.

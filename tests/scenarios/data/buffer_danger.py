@@ -145,7 +145,7 @@ def test_a_frozen_replica_is_dropped_and_synchronises_again(options):
     eventually(lambda: replica.info("replication")["master_link_status"] == "up", 60)
     replica.stop()
     send(server, writes[:5000])
-    contains(server.log(), f"{DROPPING} replica")
+    eventually(lambda: f"{DROPPING} replica" in server.log(), 30, "the replica is dropped")
     replica.cont()
     eventually(lambda: server.call("WAIT", 1, 100) == 1 and server.info("stats")["sync_full"] == "2", 60)
     equal((group.kills(), digest(replica)), (0, digest(server)))
