@@ -36,7 +36,8 @@ inline std::string Drain(Session& session) {
 
 // What the parts are built from.
 struct FixtureInputs {
-  explicit FixtureInputs(persistence::FileSystem* other) : data_files(other != nullptr ? *other : files, AppendOnlyFile::PathsOf(options.config())) {}
+  explicit FixtureInputs(persistence::FileSystem* other)
+      : data_files(other != nullptr ? *other : files, AppendOnlyFile::PathsOf(options.config())) {}
 
   config::Options options{AllOptionsWithTypes()};
   persistence::MemoryFileSystem files;

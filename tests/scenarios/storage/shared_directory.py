@@ -211,12 +211,13 @@ def test_a_rollback_after_an_update_loses_nothing(options, third_stays):
 
 
 @pytest.mark.parametrize("ending", [Server.terminate, Server.kill])
-def test_an_idle_second_server_costs_no_write(options, ending):
+@pytest.mark.parametrize("rewrites", [False, True])
+def test_an_idle_second_server_costs_no_write(options, ending, rewrites):
     first = Server(options.server, **AOF, **SNAPSHOTS).start()
     second = Server(options.server, directory=first.directory, **AOF, **SNAPSHOTS).start()
     for key in "ab":
         first.call("SET", key, 1)
-        if key == "b":
+        if key == "a" and rewrites:  # after a restart, either server may have the lock
             rewrite(first)
             eventually(lambda: "writes no AOF for now" in second.log(), 30, "the second server notices the rewrite")
         ending(first)
