@@ -21,8 +21,6 @@ PERSISTENCE = {"defaults": DEFAULTS, "aof": AOF, "only-aof": ONLY_AOF, "snapshot
 # The weights of the steps. The name of each is a method of Folder.
 WITH_SERVER = {"write": 10, "stop": 4, "kill": 5, "discard": 1, "save": 2, "rewrite": 1, "aof_on": 2, "aof_off": 1, "fetch": 1}
 OF_FILES = {"back_up": 2, "put_back": 1, "delete": 1}
-# The client gets an error if its rewrite would replace a running server's AOF. That step is then no part of the history.
-IN_USE, REFUSED = "another server has its lock", object()
 
 
 def draw(seed):
@@ -54,14 +52,12 @@ class Folder:
 
     def play(self, steps):
         """Returns the number of writes that the last server has."""
-        self.done = [step for step in steps if self._take(*step) is not REFUSED]
+        for step, who, argument in steps:
+            getattr(self, step)(who, *([] if argument is None else [argument]))
         with self.servers[0].client() as client:
             keys = client.ok("KEYS", "*")
             self.counts = {client.ok("GET", key) for key in keys}
         return len(keys)
-
-    def _take(self, step, who, argument):
-        return getattr(self, step)(who, *([] if argument is None else [argument]))
 
     def _rdb(self):
         return os.path.join(self.directory, "dump.rdb")
@@ -95,9 +91,7 @@ class Folder:
         until_rewritten(self.servers[who])
 
     def rewrite(self, who):
-        refusals = self.servers[who].log().count(IN_USE)
         self._command_and_rewrite(who, "BGREWRITEAOF")
-        return REFUSED if self.servers[who].log().count(IN_USE) > refusals else None
 
     def aof_on(self, who):
         self._command_and_rewrite(who, "CONFIG", "SET", "appendonly", "yes")
@@ -143,7 +137,7 @@ def fault_of(options, seed):
         return f"{kept} of {ours.written} writes"
     for other in filter(None, (options.reference, options.previous)):
         try:
-            theirs = Folder(other).play(ours.done)
+            theirs = Folder(other).play(steps)
         except AssertionError:  # it does not start or stop in this history
             continue
         if kept < theirs and not ours.was_put_back:
