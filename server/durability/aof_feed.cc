@@ -125,7 +125,9 @@ void AofFeed::DropFiles() {
 }
 
 persistence::Status AofFeed::CheckFileExists() {
-  return increment_ == nullptr || writing_ ? persistence::Status() : increment_->CheckExists();
+  if (increment_ == nullptr || writing_) return {};
+  // A disk that refuses bytes holds up the switch, and this server's own rewrite then removes the earlier file.
+  return (next_ != nullptr ? next_ : increment_)->CheckExists();
 }
 
 bool AofFeed::NoticeOtherWriter() {

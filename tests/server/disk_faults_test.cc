@@ -273,6 +273,21 @@ TEST(DiskFaults, ANewBaseThatTheDiskRefusesRefusesWrites) {
   }
 }
 
+// The rewrite removes the file that is still open. That must not look like the rewrite of another server.
+TEST(DiskFaults, TheLogGoesOnIfARewriteEndsBeforeTheSwitchToItsFile) {
+  MemoryFileSystem disk;
+  CountingServer server(disk);
+  ASSERT_EQ(server.Start(), "");
+  EXPECT_EQ(server.Count(), "");
+  server.Settle();
+  server.Do("BGREWRITEAOF");
+  server.server().loop.RunUntil([&disk] { return !*disk.Exists("appendonlydir/appendonly.aof.1.incr.aof"); });
+  server.Wait(200);
+  EXPECT_EQ(server.Count(), "");
+  for (int i = 0; i < 10'000 && server.promised() != 2; ++i) server.Wait(0);
+  ExpectRecovery(disk, CrashKeeps::kOnlySynced, 0, 2, 2);
+}
+
 TEST(DiskFaults, AnAofRemovedUnderTheServerIsWrittenAnew) {
   MemoryFileSystem disk;
   CountingServer server(disk);
