@@ -49,6 +49,19 @@ Result<AofManifest> ReadAofManifest(FileSystem& file_system, const AofPaths& pat
   return manifest;
 }
 
+Result<AofIncrement> OpenLastIncrement(FileSystem& file_system, const AofPaths& paths) {
+  bool single_file_pending = false;
+  const Result<AofManifest> manifest = ReadAofManifest(file_system, paths, &single_file_pending);
+  if (!manifest.ok()) return manifest.status();
+  if (manifest->increments.empty()) return Status::Invalid("it names no incremental file", paths.Manifest());
+  const std::string path = paths.Part(manifest->increments.back().name);
+  const Result<uint64_t> size = file_system.FileSize(path);
+  if (!size.ok()) return size.status();
+  Result<std::unique_ptr<File>> file = file_system.Open(path, OpenMode::kAppend);
+  if (!file.ok()) return file.status();
+  return AofIncrement(std::move(*file), path, *size);
+}
+
 Result<AofLog> AofLog::Open(FileSystem& file_system, AofPaths paths) {
   AofLog log(file_system, std::move(paths));
   bool single_file_pending = false;

@@ -45,6 +45,9 @@ struct AofPaths {
 // during the take-over of a single-file AOF is reported by `single_file_pending`.
 Result<AofManifest> ReadAofManifest(FileSystem& file_system, const AofPaths& paths, bool* single_file_pending);
 
+// Opens the last increment of an AOF that another process maintains. It creates and changes no file.
+Result<AofIncrement> OpenLastIncrement(FileSystem& file_system, const AofPaths& paths);
+
 class AofLog {
  public:
   // Reads the directory; a missing one is not an error. Writes only to take over a single-file AOF and to clean up what

@@ -1,13 +1,14 @@
 // Decides whether a standalone server writes an AOF that another server in the same directory may write too. It has no
 // clock and no I/O.
 //
-// Two primaries append to the same file, as in Redis. If one replaces the files by a rewrite, the other one yields: it
-// logs nothing, and leaves the AOF's lock to that server. It makes a new AOF when Redis would rewrite, or when
-// the lock stays free and it has writes of its own.
+// Two primaries append to the same file, as in Redis. A primary yields if the AOF begins with another server's data,
+// because that server has rewritten it, or was writing it when this one turned appendonly on. It then leaves the lock
+// to that server, and appends its further writes to that AOF. It makes a new AOF when Redis would rewrite, or when the
+// lock stays free and it has writes of its own.
 //
-// A replica may follow the other server, and would then log each write a second time. So it yields unless it is alone.
-// It may also lag, so it must not replace the files of a primary that has only crashed. A link that works while the
-// lock stays free proves that its primary is another server.
+// A replica may follow the other server, and would then log each write a second time. So it yields unless it is alone,
+// and appends nothing. It may also lag, so it must not replace the files of a primary that has only crashed. A link
+// that works while the lock stays free proves that its primary is another server.
 #pragma once
 
 #include <cstdint>
@@ -35,11 +36,14 @@ class AofSharing {
     if (was_first_) changes_given_up_ = changes;
   }
 
+  // Whether BGREWRITEAOF may make a new AOF after Yield. A second server must not displace the first one.
+  bool MayResumeOnRequest() const { return was_first_ || was_replica_ || looks_alone_ > 0; }
+
   struct Look {
     bool is_lock_free = false;  // no other server has it
     bool is_replica = false;
     bool is_link_up = false;
-    bool is_rewrite_due = false;  // by the size of the writes that were not logged
+    bool is_rewrite_due = false;  // by the size of the writes since Yield
     uint64_t changes = 0;
   };
   // Call it every 100 ms after Yield. Returns whether the server should make a new AOF.

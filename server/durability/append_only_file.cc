@@ -118,39 +118,66 @@ Error AppendOnlyFile::Start() {
   loaded_increment_bytes_ = log.increment_bytes() - increment->bytes();
   has_base_ = true;
   Attach(std::move(*increment));
-  if (has_lock()) return {};
-  log::Warning("Another server may be using {}. Both append to it. Give each server its own dir",
-               config_.appenddirname);
-  feed_.Add(fmt::format("#TS:{}\r\n", now_s()));  // so that the other server notices this one before its first write
+  if (!has_lock()) AnnounceSecondWriter();
   return {};
 }
 
 // ---- another server in the same directory
 
+void AppendOnlyFile::AnnounceSecondWriter() {
+  log::Warning("Another server may be using {}. Both append to it. Give each server its own dir",
+               config_.appenddirname);
+  feed_.Add(fmt::format("#TS:{}\r\n", now_s()));  // so that the other server notices this one before its first write
+}
+
 bool AppendOnlyFile::YieldIfNotAlone() {
-  if (is_wanted() && is_standalone_replica() && (!has_lock() || feed_.has_other_writer())) Yield();
+  const bool is_alone = has_lock() && !feed_.has_other_writer();
+  if ((is_wanted() || attached_) && is_standalone_replica() && !is_alone) Yield();
   return has_yielded();
 }
 
 void AppendOnlyFile::Yield() {
-  log::Warning("Another server is using {}, so this one writes no AOF for now. Give each server its own dir",
-               config_.appenddirname);
-  sharing_.Yield(is_standalone_replica(), changes_at_look_);
+  if (!has_yielded() || is_standalone_replica()) sharing_.Yield(is_standalone_replica(), changes_at_look_);
   Close();
-  unlogged_.bytes = 0;
-  stream_.AddSinkQuietly(unlogged_);
+  since_yield_.bytes = 0;
+  stream_.AddSinkQuietly(since_yield_);
   const auto leave = [&files = files_, as_replica = is_standalone_replica()] {
     files.ForgetAof(as_replica);
     files.ChangeAofLock(DataFiles::AofLock::kRelease);
   };
   disk_.Run(leave, {});
+  if (!is_standalone_replica()) return Join();
+  log::Warning("Another server is using {}, so this one writes no AOF for now. Give each server its own dir",
+               config_.appenddirname);
+}
+
+// It changes no other file, because the other server may be in the middle of a rewrite.
+void AppendOnlyFile::Join() {
+  is_joining_ = true;
+  const auto increment = std::make_shared<std::optional<persistence::Result<persistence::AofIncrement>>>();
+  const auto open = [increment, &files = files_, paths = PathsOf(config_)] {
+    increment->emplace(persistence::OpenLastIncrement(files, paths));
+  };
+  disk_.Run(open, [this, increment, log = log_] {
+    if (log != log_) return;
+    is_joining_ = false;
+    if (!(*increment)->ok()) return Resume();
+    Attach(std::move(***increment));
+    AnnounceSecondWriter();
+    log::Warning("{} has another server's data, and only the writes of this server from now on", config_.appenddirname);
+  });
 }
 
 void AppendOnlyFile::Resume() {
   log::Notice("This server writes {} again, beginning with a new base", config_.appenddirname);
-  sharing_.Resume();
-  stream_.RemoveSink(unlogged_);
+  EndYielding();
   TakeLock();
+}
+
+void AppendOnlyFile::EndYielding() {
+  Close();
+  sharing_.Resume();
+  stream_.RemoveSink(since_yield_);
 }
 
 // Whether a complete AOF has taken the place of the files that were deleted.
@@ -172,7 +199,8 @@ void AppendOnlyFile::WatchOtherServers(bool is_link_up) {
   const auto decide = [this, is_free, is_link_up, only_tests] {
     is_testing_lock_ = false;
     if (!has_yielded()) return sharing_.OnLock(only_tests ? has_lock() : *is_free);
-    const bool is_large = std::cmp_greater(unlogged_.bytes, config_.auto_aof_rewrite_min_size);
+    if (is_joining_) return;
+    const bool is_large = std::cmp_greater(since_yield_.bytes, config_.auto_aof_rewrite_min_size);
     const AofSharing::Look look = {.is_lock_free = *is_free,
                                    .is_replica = is_standalone_replica(),
                                    .is_link_up = is_link_up,
@@ -386,8 +414,10 @@ void AppendOnlyFile::MarkStreamOffset(int64_t now_ms) {
 bool AppendOnlyFile::StartRewrite(bool is_requested) {
   assert(!rewriting());
   // No write depends on such a rewrite, so a lock that only seems taken loses none.
-  spares_other_server_ = is_requested && (attached_ || !config_.appendonly);
-  if (has_yielded() && is_requested && !is_standalone_replica()) Resume();
+  const bool is_optional = is_requested && (loadable() || !config_.appendonly);
+  spares_ = is_optional ? Spares::kLockHolder : is_turning_on_ ? Spares::kWriter : Spares::kNone;
+  is_turning_on_ = false;
+  if (has_yielded() && is_requested && !is_standalone_replica() && sharing_.MayResumeOnRequest()) Resume();
   if (has_yielded()) {
     log::Warning("Cannot start rewriting the append-only file: another server is using it");
     return false;
@@ -413,18 +443,20 @@ void AppendOnlyFile::CreateRewriteFiles() {
                                                       : Appending::kYes;
   const auto result = std::make_shared<std::optional<RewriteFiles>>();
   const auto start = [result, log = log_, &files = files_, paths = PathsOf(config_), appending,
-                      spares = spares_other_server_] {
-    if (!spares || files.ChangeAofLock(DataFiles::AofLock::kTest))
-      result->emplace(StartRewriteOf(*log, files, paths, appending));
+                      spares = spares_] {
+    const bool is_locked = spares != Spares::kNone && !files.ChangeAofLock(DataFiles::AofLock::kTest);
+    const bool is_spared = is_locked && (spares == Spares::kLockHolder || files.HasOtherServerWrittenAof());
+    if (!is_spared) result->emplace(StartRewriteOf(*log, files, paths, appending));
   };
   disk_.Run(start, [this, result, log = log_, rewrite = ++rewrites_] {
     if (log != log_) return;
     if (*result) return OnRewriteFiles(std::move(**result), rewrite == rewrites_);
     awaits_files_ = false;
     if (rewrite != rewrites_) return;
+    step_ = RewriteStep::kNone;
+    if (spares_ == Spares::kWriter) return Yield();
     // This is no failure of the disk, so it does not delay automatic rewrites.
     log::Warning("Cannot start rewriting the append-only file: another server has its lock");
-    step_ = RewriteStep::kNone;
     last_start_failed_ = true;
   });
 }
@@ -640,7 +672,7 @@ void AppendOnlyFile::Attach(persistence::AofIncrement increment) {
 void AppendOnlyFile::Detach() {
   GiveUpRewrite();
   stream_.RemoveSink(*this);
-  attached_ = has_base_ = awaits_files_ = false;
+  attached_ = has_base_ = awaits_files_ = is_joining_ = false;
   stream_marks_.clear();
   synced_stream_offset_ = 0;
   log_ = std::make_shared<Log>();
@@ -654,6 +686,7 @@ void AppendOnlyFile::Close() {
 
 // A log that the disk does not take any more: its files stay as they are, until RewriteIfDue has made a new base.
 void AppendOnlyFile::Abandon(const persistence::Status& why) {
+  if (has_yielded() && attached_) Resume();  // only a new AOF of its own lets this server recover
   Detach();
   feed_.Abandon(why);
 }
@@ -669,9 +702,7 @@ void AppendOnlyFile::TurnOff() {
   feed_.NoticeOtherWriter();
   // A snapshot will lack the other server's writes.
   if (feed_.has_other_writer()) disk_.Run([&files = files_] { files.ForgetAof(); }, {});
-  Close();
-  sharing_.Resume();
-  stream_.RemoveSink(unlogged_);
+  EndYielding();
   const auto leave = [&files = files_, is_standalone = !config_.has_bus()] {
     files.SetAppendOnly(false);
     if (is_standalone) files.ChangeAofLock(DataFiles::AofLock::kRelease);
@@ -681,8 +712,9 @@ void AppendOnlyFile::TurnOff() {
 }
 
 void AppendOnlyFile::TurnOn() {
-  Close();
+  is_standalone_replica() ? Close() : EndYielding();
   TakeLock();
+  is_turning_on_ = !config_.has_bus() && !is_standalone_replica();
   disk_.Run([&files = files_] { files.SetAppendOnly(true); }, {});
 }
 
@@ -706,6 +738,7 @@ Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
     if (sharing_.MayResume({.is_lock_free = files_.ChangeAofLock(DataFiles::AofLock::kTest), .changes = stats_.dirty}))
       Resume();
   }
+  if (has_yielded()) return feed_.WriteAndSync();
   if (loadable() && !feed_.sync_broken()) {
     if (Error error = feed_.WriteAndSync()) return error;
     // No data depends on this, so a failure does not stop the shutdown.

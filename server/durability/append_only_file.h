@@ -85,6 +85,7 @@ class AppendOnlyFile final : private StreamSink {
   // `is_requested`: by a client.
   bool StartRewrite(bool is_requested = false);
   bool is_starting_rewrite() const { return step_ == RewriteStep::kWaiting || step_ == RewriteStep::kCreatingFiles; }
+  bool is_opening() const { return is_starting_rewrite() || is_joining_; }
   bool last_start_failed() const { return last_start_failed_; }
   // A slice of work on the loop; true while more can be done at once.
   const BackgroundSave* running_rewrite() const { return rewrite_.get(); }
@@ -136,6 +137,12 @@ class AppendOnlyFile final : private StreamSink {
     kFinishing,
     kAdopting,  // instead of all the others
   };
+  // The other server whose AOF a rewrite leaves alone.
+  enum class Spares : uint8_t {
+    kNone,
+    kWriter,  // one that has the lock, and has written since this server read the AOF
+    kLockHolder,
+  };
   // Empty until the disk thread has opened it.
   using Log = std::optional<persistence::AofLog>;
   // Which offset of the stream the log held when it was that long.
@@ -163,9 +170,12 @@ class AppendOnlyFile final : private StreamSink {
   void Abandon(const persistence::Status& why);
   bool is_wanted() const { return config_.appendonly && !has_yielded(); }
   bool is_standalone_replica() const { return !config_.has_bus() && !config_.replicaof_host.empty(); }
+  void AnnounceSecondWriter();
   bool YieldIfNotAlone();
   void Yield();
+  void Join();
   void Resume();
+  void EndYielding();
   void TakeLock();
   bool WasReplaced() const;
   uint64_t total_bytes() const;
@@ -202,8 +212,8 @@ class AppendOnlyFile final : private StreamSink {
   PositionRecorder positions_{[this](std::string_view line) { feed_.Add(line); }, stream_, server_state_,
                               [this] { return config_.has_bus(); }};
   AofSharing sharing_;
-  ByteCounter unlogged_;  // since Yield
-  bool is_testing_lock_ = false;
+  ByteCounter since_yield_;
+  bool is_testing_lock_ = false, is_joining_ = false, is_turning_on_ = false;
   int64_t other_wrote_ms_ = 0;                          // when another server's bytes were last noticed
   uint64_t changes_at_look_ = 0;                        // at the last WatchAndSync
   std::shared_ptr<Log> log_ = std::make_shared<Log>();  // replaced when the log is closed or abandoned
@@ -217,7 +227,8 @@ class AppendOnlyFile final : private StreamSink {
   RewriteStep step_ = RewriteStep::kNone;
   uint64_t rewrites_ = 0;      // that were started or given up; the disk thread's results for earlier ones are ignored
   bool awaits_files_ = false;  // of a rewrite, even one that was given up
-  bool last_start_failed_ = false, spares_other_server_ = false;
+  bool last_start_failed_ = false;
+  Spares spares_ = Spares::kNone;
   std::unique_ptr<BackgroundSave> rewrite_;  // in kWritingBase; the next four are of the last that began
   persistence::AofBaseFormat rewrite_format_ = persistence::AofBaseFormat::kRdb;
   uint64_t rewritten_up_to_ = 0;

@@ -306,6 +306,13 @@ void DataFiles::ForgetAof(bool as_replica) {
   WriteRecord();
 }
 
+bool DataFiles::HasOtherServerWrittenAof() {
+  const std::scoped_lock lock(mutex_);
+  if (has_written_aof_ || !IsAtHome()) return false;
+  const std::string digest = IdentifyAof().digest;
+  return !digest.empty() && digest != read_aof_ && digest != found_aof_;
+}
+
 void DataFiles::KeepUnreadAof() {
   const std::scoped_lock lock(mutex_);
   if (has_written_aof_ || !IsAtHome()) return;

@@ -73,6 +73,8 @@ class DataFiles final : public persistence::FileSystem {
   void NoteClosedAof();
   // The AOF does not hold this server's data any more.
   void ForgetAof(bool as_replica = false);
+  // Whether the AOF has changed since this server last read, wrote or found it.
+  bool HasOtherServerWrittenAof();
   // Call it before a new AOF replaces the one that is there.
   void KeepUnreadAof();
 

@@ -181,6 +181,17 @@ def rewrite(server):
     until_rewritten(server)
 
 
+def keep_locks(dead_server):
+    for path in glob.glob(dead_server.path(".*")):
+        descriptor = os.open(path, os.O_RDONLY)
+        at_end(lambda descriptor=descriptor: os.close(descriptor))
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+
+
+def until_it_has_joined(server):
+    eventually(lambda: "has another server's data" in server.log(), 30, "the server appends to the other one's AOF")
+
+
 @pytest.mark.parametrize("ending", [Server.terminate, Server.kill])
 @pytest.mark.parametrize("volume", ["local", "smb_share", "network_share"])
 def test_a_rolling_update_keeps_the_writes_of_both_servers(options, volume, ending):
@@ -219,7 +230,7 @@ def test_an_idle_second_server_costs_no_write(options, ending, rewrites):
         first.call("SET", key, 1)
         if key == "a" and rewrites:  # after a restart, either server may have the lock
             rewrite(first)
-            eventually(lambda: "writes no AOF for now" in second.log(), 30, "the second server notices the rewrite")
+            until_it_has_joined(second)
         ending(first)
         equal(keys(first.start())[-1], key)
     equal((first.terminate(), second.terminate(), keys(first.start())), (0, 0, ["a", "b"]))
@@ -228,22 +239,24 @@ def test_an_idle_second_server_costs_no_write(options, ending, rewrites):
 def test_the_new_server_writes_the_aof_again_after_a_rewrite_by_the_old_one(options):
     old, new = overlapping_servers(options.server)
     rewrite(old)
-    eventually(lambda: "writes no AOF for now" in new.log(), 30, "the new server notices the rewrite")
+    until_it_has_joined(new)
     new.call("SET", "late", 1)
     equal(old.terminate(), 0)
     eventually(lambda: new.info()["aof_rewrites"] == "1", 30, "the new server makes its own AOF")
     new.kill()
     equal(keys(new.start()), ["early", "late", "new"])
     new.kill()
-    equal(keys(new.start(appenddirname="appendonlydir.replaced")), ["early", "old", "older"])
+    equal(keys(new.start(appenddirname="appendonlydir.replaced")), ["early", "late", "old", "older"])
 
 
 def displaced_by_the_new_server(binary, **settings):
-    old, new = overlapping_servers(binary, **settings)
-    for value in ("no", "yes"):
-        new.call("CONFIG", "SET", "appendonly", value)
+    old = Server(binary, **AOF, **settings).start()
+    old.call("SET", "early", 1)
+    new = Server(binary, directory=old.directory, appendonly="no", **settings).start()
+    new.call("SET", "new", 1)
+    new.call("CONFIG", "SET", "appendonly", "yes")
     until_rewritten(new)
-    eventually(lambda: "writes no AOF for now" in old.log(), 30, "the old server notices the rewrite")
+    until_it_has_joined(old)
     return old, new
 
 
@@ -256,6 +269,54 @@ def test_a_second_server_does_not_rewrite_the_aof_of_the_first(options, appendon
         server.call("SET", key, 1)
         server.kill()
     equal(keys(first.start()), ["a", "b"] if appendonly == "yes" else ["a"])
+
+
+@pytest.mark.parametrize("first_is_idle", [False, True])
+def test_a_second_server_that_turns_the_aof_on_costs_the_first_no_write(options, first_is_idle):
+    first = Server(options.server, **AOF, **SNAPSHOTS).start()
+    first.call("SET", "early", 1)
+    second = Server(options.server, directory=first.directory, appendonly="no").start()
+    if not first_is_idle:
+        first.call("SET", "unread", 1)
+    second.call("CONFIG", "SET", "appendonly", "yes")
+    until_it_has_joined(first if first_is_idle else second)
+    if not first_is_idle:
+        contains(str(second.client()("BGREWRITEAOF")), "Can't execute an AOF background rewriting")
+    for server, key in ((first, "a"), (second, "b")):
+        server.call("SET", key, 1)
+    for server in (first, second):
+        server.signal(signal.SIGSTOP)  # so that neither outlives the other
+    for server in (first, second):
+        server.kill()
+    equal(keys(first.start()), ["a", "b", "early"] + ["unread"] * (not first_is_idle))
+
+
+@pytest.mark.parametrize("ending", [Server.terminate, Server.kill])
+def test_a_rolling_update_may_turn_the_aof_on_by_a_command(options, ending):
+    old = Server(options.server, **AOF, **SNAPSHOTS).start()
+    new = Server(options.server, directory=old.directory, appendonly="no").start()
+    old.call("SET", "old", 1)
+    new.call("SET", "before", 1)
+    new.call("CONFIG", "SET", "appendonly", "yes")
+    new.call("SET", "after", 1)
+    equal(old.terminate(), 0)
+    if ending is Server.kill:
+        eventually(lambda: new.info()["aof_rewrites"] == "1", 30, "the new server makes its own AOF")
+    ending(new)
+    equal(keys(old.start()), ["after", "before"])
+    old.kill()
+    equal(keys(old.start(appenddirname="appendonlydir.replaced")), ["after", "old"])
+
+
+def test_a_lock_that_is_never_released_does_not_keep_the_aof_from_being_turned_on(options):
+    server = Server(options.server, **AOF).start()
+    server.kill()
+    keep_locks(server)
+    server.start(appendonly="no").call("SET", "k", 1)
+    server.call("CONFIG", "SET", "appendonly", "yes")
+    until_rewritten(server)
+    server.kill()
+    equal(keys(server.start(appendonly="yes")), ["k"])
 
 
 def test_a_second_server_joins_an_aof_that_is_still_empty(options):
@@ -273,7 +334,7 @@ def test_a_last_write_of_the_old_server_does_not_displace_the_new_ones_aof(optio
     old, new = displaced_by_the_new_server(options.server)
     old.call("SET", "last", 1)
     new.call("SET", "late", 1)
-    equal((old.terminate(), new.terminate(), keys(new.start())), (0, 0, ["early", "late", "new"]))
+    equal((old.terminate(), new.terminate(), keys(old.start())), (0, 0, ["early", "last", "late", "new"]))
 
 
 @pytest.mark.parametrize("cause", ["rollback", "request", "size"])
@@ -288,7 +349,7 @@ def test_the_old_server_makes_a_new_aof(options, cause):
     )
     old.kill()
     new.kill()
-    equal(keys(old.start()), ["early", "late", "old", "older"])
+    equal(keys(old.start()), ["early", "late"])
 
 
 def test_two_servers_keep_to_their_own_databases(options):
@@ -308,10 +369,7 @@ def test_locks_that_are_never_released_cost_no_write(options, files):
     server = Server(options.server, **files).start()
     server.call("SET", "a", 1)
     server.kill()
-    for path in glob.glob(server.path(".*")):
-        descriptor = os.open(path, os.O_RDONLY)
-        at_end(lambda descriptor=descriptor: os.close(descriptor))
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
+    keep_locks(server)
     for key in "bc":
         server.start().call("SET", key, 1)
         equal(server.terminate(), 0)
