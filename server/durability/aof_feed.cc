@@ -122,6 +122,7 @@ void AofFeed::DropFiles() {
   Empty(buffer_, 0);
   written_ = fed_;
   file_bytes_ = 0;
+  writes_from_ms_ = 0;
 }
 
 persistence::Status AofFeed::CheckFileExists() {
@@ -169,7 +170,7 @@ bool AofFeed::Write(Caller caller) {
   if (writing_) return false;
   if (increment_ == nullptr || !has_work()) return true;
   const int64_t now_ms = loop_.now().mono_ms();
-  if (refuses_bytes_ && now_ms - last_try_ms_ < kAofRetryMs) return false;
+  if (now_ms < writes_from_ms_ || (refuses_bytes_ && now_ms - last_try_ms_ < kAofRetryMs)) return false;
   last_try_ms_ = now_ms;
   bool switched = false;
   do {
@@ -271,6 +272,7 @@ Error AofFeed::WriteAndSync() {
   if (writing_) EndWrite();
   if (increment_ == nullptr) return {};
   last_try_ms_ = -kAofRetryMs;
+  writes_from_ms_ = 0;
   WantChecksum();
   if (!Write(Caller::kCommand)) return last_error();
   // A failure is reported only once, to the first sync that meets it. The running one counts as well.

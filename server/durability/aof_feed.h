@@ -61,6 +61,9 @@ class AofFeed {
   // While this is set, no bytes are written once another process has appended.
   void set_writes_only_alone(bool only_alone) { writes_only_alone_ = only_alone; }
 
+  // Only WriteAndSync and Close write before then.
+  void DelayWritesUntil(int64_t mono_ms) { writes_from_ms_ = mono_ms; }
+
   // ---- each loop iteration
   void Add(std::string_view bytes) {
     if (bytes.size() > buffer_.capacity() - buffer_.size()) [[unlikely]]
@@ -95,6 +98,7 @@ class AofFeed {
   const persistence::Status& failure() const { return failure_; }
   const std::string& last_error() const { return failure_.text(); }
   std::string last_reason() const { return failure_.reason(); }
+  std::string_view unwritten() const { return buffer_; }  // without the bytes of a running write
   size_t buffered() const { return fed_ - written_; }
   size_t memory_bytes() const { return buffer_.capacity() + attempt_capacity_ - 2 * std::string().capacity(); }
   uint64_t fed() const { return fed_; }
@@ -189,7 +193,7 @@ class AofFeed {
   size_t attempt_capacity_ = std::string().capacity();  // of its bytes, which the loop may not always touch
   bool writing_ = false, refuses_bytes_ = false;
   std::function<void(const persistence::Status&)> after_write_;  // finishes a file that was closed during the attempt
-  int64_t last_try_ms_ = 0;
+  int64_t last_try_ms_ = 0, writes_from_ms_ = 0;
 
   bool always_ = false;  // a log is wanted, with appendfsync always
   bool syncing_ = false, delay_counted_ = false;

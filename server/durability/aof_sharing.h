@@ -24,7 +24,20 @@ class AofSharing {
   bool has_lock() const { return has_lock_; }
 
   // `changes` counts the changes of the dataset.
-  void OnOwnBase(uint64_t changes) { changes_given_up_ = changes; }
+  void OnOwnBase(uint64_t changes) {
+    changes_given_up_ = changes;
+    other_bytes_ = 0;
+  }
+  // `fed` counts the bytes that this server has logged.
+  void OnOtherWrote(uint64_t bytes, uint64_t fed) {
+    if (other_bytes_ == 0) fed_alone_ = fed;
+    other_bytes_ += bytes;
+  }
+  // Both servers see the same size, but only one may rewrite, and an idle one would drop the other's writes.
+  bool IsMainWriter(uint64_t fed) const {
+    const uint64_t own_bytes = fed - fed_alone_;
+    return other_bytes_ == 0 || (has_lock_ ? 2 * own_bytes >= other_bytes_ : own_bytes > 2 * other_bytes_);
+  }
   void OnLock(bool has_lock) { has_lock_ = has_lock; }
   void Resume() { has_yielded_ = false; }
   void Yield(bool is_replica, uint64_t changes) {
@@ -59,6 +72,7 @@ class AofSharing {
  private:
   bool has_yielded_ = false, has_lock_ = true, was_replica_ = false, was_first_ = false;
   uint64_t changes_given_up_ = 0;  // these alone are no reason for a new AOF
+  uint64_t other_bytes_ = 0, fed_alone_ = 0;
   int looks_alone_ = 0;
 };
 

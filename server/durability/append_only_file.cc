@@ -33,6 +33,7 @@ constexpr int64_t kMarkEveryMs = 10;
 constexpr int64_t kRemindMs = 10'000;
 constexpr int64_t kLookMs = 1000;
 constexpr int64_t kHungWriteMs = 1000;
+constexpr int64_t kOtherServerNoticesMs = 250;  // it looks every 100 ms
 // Until an adopted base has its increment, commands stay in memory, and the replies to writes wait.
 constexpr int64_t kAdoptionWaitS = 2;
 
@@ -127,7 +128,10 @@ Error AppendOnlyFile::Start() {
 void AppendOnlyFile::AnnounceSecondWriter() {
   log::Warning("Another server may be using {}. Both append to it. Give each server its own dir",
                config_.appenddirname);
-  feed_.Add(fmt::format("#TS:{}\r\n", now_s()));  // so that the other server notices this one before its first write
+  // Until the other server has noticed this line, it relies on its own last SELECT.
+  feed_.Add(fmt::format("#TS:{}\r\n", now_s()));
+  feed_.Write(AofFeed::Caller::kCommand);
+  feed_.DelayWritesUntil(loop_.now().mono_ms() + kOtherServerNoticesMs);
 }
 
 bool AppendOnlyFile::YieldIfNotAlone() {
@@ -138,6 +142,7 @@ bool AppendOnlyFile::YieldIfNotAlone() {
 
 void AppendOnlyFile::Yield() {
   if (!has_yielded() || is_standalone_replica()) sharing_.Yield(is_standalone_replica(), changes_at_look_);
+  const std::string unwritten(feed_.unwritten());
   Close();
   since_yield_.bytes = 0;
   stream_.AddSinkQuietly(since_yield_);
@@ -146,26 +151,25 @@ void AppendOnlyFile::Yield() {
     files.ChangeAofLock(DataFiles::AofLock::kRelease);
   };
   disk_.Run(leave, {});
-  if (!is_standalone_replica()) return Join();
+  if (!is_standalone_replica()) return Join(unwritten);
   log::Warning("Another server is using {}, so this one writes no AOF for now. Give each server its own dir",
                config_.appenddirname);
 }
 
 // It changes no other file, because the other server may be in the middle of a rewrite.
-void AppendOnlyFile::Join() {
-  is_joining_ = true;
-  const auto increment = std::make_shared<std::optional<persistence::Result<persistence::AofIncrement>>>();
-  const auto open = [increment, &files = files_, paths = PathsOf(config_)] {
-    increment->emplace(persistence::OpenLastIncrement(files, paths));
-  };
-  disk_.Run(open, [this, increment, log = log_] {
-    if (log != log_) return;
-    is_joining_ = false;
-    if (!(*increment)->ok()) return Resume();
-    Attach(std::move(***increment));
-    AnnounceSecondWriter();
-    log::Warning("{} has another server's data, and only the writes of this server from now on", config_.appenddirname);
-  });
+void AppendOnlyFile::Join(std::string_view unwritten) {
+  auto increment = persistence::OpenLastIncrement(files_, PathsOf(config_));
+  if (!increment.ok()) return Resume();
+  Attach(std::move(*increment));
+  if (!unwritten.empty() && written_db_ >= 0)
+    feed_.Add(protocol::EncodeCommand({"SELECT", std::to_string(written_db_)}));
+  feed_.Add(unwritten);
+  AnnounceSecondWriter();
+  log::Warning("{} has another server's data, and only the writes of this server from now on", config_.appenddirname);
+}
+
+void AppendOnlyFile::YieldIfReplaced() {
+  if (attached_ && !rewriting() && !feed_.CheckFileExists().ok() && WasReplaced()) Yield();
 }
 
 void AppendOnlyFile::Resume() {
@@ -175,7 +179,6 @@ void AppendOnlyFile::Resume() {
 }
 
 void AppendOnlyFile::EndYielding() {
-  Close();
   sharing_.Resume();
   stream_.RemoveSink(since_yield_);
 }
@@ -199,7 +202,6 @@ void AppendOnlyFile::WatchOtherServers(bool is_link_up) {
   const auto decide = [this, is_free, is_link_up, only_tests] {
     is_testing_lock_ = false;
     if (!has_yielded()) return sharing_.OnLock(only_tests ? has_lock() : *is_free);
-    if (is_joining_) return;
     const bool is_large = std::cmp_greater(since_yield_.bytes, config_.auto_aof_rewrite_min_size);
     const AofSharing::Look look = {.is_lock_free = *is_free,
                                    .is_replica = is_standalone_replica(),
@@ -261,9 +263,12 @@ bool AppendOnlyFile::Write(bool saving, AofFeed::Caller caller) {
   const int64_t start_us = latency != nullptr && feed_.buffered() != 0 ? MonotonicUs() : 0;
   if (attached_ && positions_.TakeChecksumRequest()) feed_.WantChecksum();
   feed_.set_writes_only_alone(is_standalone_replica());
+  if (is_shared() && !feed_.unwritten().empty()) [[unlikely]]
+    YieldIfReplaced();
   const bool written = feed_.Write(caller);
   // The other server's commands may select another database.
-  if (attached_ && (feed_.has_other_writer() || !has_lock()) && !stream_.following()) stream_.set_selected_db(-1);
+  if (is_shared() && !stream_.following()) stream_.set_selected_db(-1);
+  if (feed_.unwritten().empty()) written_db_ = stream_.selected_db();
   if (start_us != 0) {
     // As a whole, and by what else kept the disk busy.
     const int64_t duration_us = MonotonicUs() - start_us;
@@ -306,7 +311,8 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
     looked_ms_ = now_ms;
     feed_.WantChecksum();
   }
-  if (feed_.NoticeOtherWriter()) other_wrote_ms_ = now_ms;
+  if (const uint64_t before = feed_.file_bytes(); feed_.NoticeOtherWriter())
+    sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed());
   if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
     if (WasReplaced()) return Yield();
     log::Warning(
@@ -344,14 +350,9 @@ uint64_t AppendOnlyFile::total_bytes() const {
 }
 
 void AppendOnlyFile::RewriteIfDue() {
-  constexpr int64_t kOtherServerActiveMs = 60'000;
   if (rewriting() || !is_wanted()) return;
-  // Both servers see the same size, and their rewrites would undo each other.
-  if (attached_ && !has_lock() && other_wrote_ms_ != 0 &&
-      loop_.now().mono_ms() - other_wrote_ms_ < kOtherServerActiveMs)
-    return;
   const bool needed = base_missing() || feed_.sync_broken();
-  const bool due = !needed && config_.auto_aof_rewrite_percentage > 0 &&
+  const bool due = !needed && config_.auto_aof_rewrite_percentage > 0 && sharing_.IsMainWriter(feed_.fed()) &&
                    total_bytes() > static_cast<uint64_t>(config_.auto_aof_rewrite_min_size) &&
                    (total_bytes() - base_bytes_) * 100 >=
                        std::max<uint64_t>(base_bytes_, 1) * static_cast<uint64_t>(config_.auto_aof_rewrite_percentage);
@@ -672,7 +673,7 @@ void AppendOnlyFile::Attach(persistence::AofIncrement increment) {
 void AppendOnlyFile::Detach() {
   GiveUpRewrite();
   stream_.RemoveSink(*this);
-  attached_ = has_base_ = awaits_files_ = is_joining_ = false;
+  attached_ = has_base_ = awaits_files_ = false;
   stream_marks_.clear();
   synced_stream_offset_ = 0;
   log_ = std::make_shared<Log>();
@@ -702,6 +703,7 @@ void AppendOnlyFile::TurnOff() {
   feed_.NoticeOtherWriter();
   // A snapshot will lack the other server's writes.
   if (feed_.has_other_writer()) disk_.Run([&files = files_] { files.ForgetAof(); }, {});
+  Close();
   EndYielding();
   const auto leave = [&files = files_, is_standalone = !config_.has_bus()] {
     files.SetAppendOnly(false);
@@ -712,9 +714,11 @@ void AppendOnlyFile::TurnOff() {
 }
 
 void AppendOnlyFile::TurnOn() {
-  is_standalone_replica() ? Close() : EndYielding();
+  Close();
+  if (!is_standalone_replica()) EndYielding();
   TakeLock();
-  is_turning_on_ = !config_.has_bus() && !is_standalone_replica();
+  // The AOF may be that of a replica, and then has only older writes of this server.
+  is_turning_on_ = !config_.has_bus() && !is_standalone_replica() && !server_state_.has_replicas();
   disk_.Run([&files = files_] { files.SetAppendOnly(true); }, {});
 }
 
@@ -731,7 +735,7 @@ void AppendOnlyFile::DatasetDiscarded() {
 }
 
 Error AppendOnlyFile::FinishForShutdown(bool write_missing_base) {
-  if (attached_ && !feed_.CheckFileExists().ok() && WasReplaced()) Yield();
+  YieldIfReplaced();
   for (int looks = 0; looks < AofSharing::kLooksOfPrimary && has_yielded() && !is_standalone_replica(); ++looks) {
     constexpr std::chrono::milliseconds kBetweenLooks(100);
     std::this_thread::sleep_for(kBetweenLooks);

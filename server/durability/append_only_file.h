@@ -85,7 +85,6 @@ class AppendOnlyFile final : private StreamSink {
   // `is_requested`: by a client.
   bool StartRewrite(bool is_requested = false);
   bool is_starting_rewrite() const { return step_ == RewriteStep::kWaiting || step_ == RewriteStep::kCreatingFiles; }
-  bool is_opening() const { return is_starting_rewrite() || is_joining_; }
   bool last_start_failed() const { return last_start_failed_; }
   // A slice of work on the loop; true while more can be done at once.
   const BackgroundSave* running_rewrite() const { return rewrite_.get(); }
@@ -100,7 +99,7 @@ class AppendOnlyFile final : private StreamSink {
   bool rewriting() const { return step_ != RewriteStep::kNone; }
   const BackgroundSave* rewrite() const { return rewrite_.get(); }  // under way, or null
   // On by configuration, but no log continues a complete base, nor is one being written.
-  bool base_missing() const { return is_wanted() && !attached_ && !rewriting(); }
+  bool base_missing() const { return is_wanted() && !loadable() && !rewriting(); }
   bool loadable() const { return attached_ && has_base_; }
 
   // ---- off and on
@@ -140,7 +139,7 @@ class AppendOnlyFile final : private StreamSink {
   // The other server whose AOF a rewrite leaves alone.
   enum class Spares : uint8_t {
     kNone,
-    kWriter,  // one that has the lock, and has written since this server read the AOF
+    kWriter,  // one that has the lock, and has logged writes that this server has not read
     kLockHolder,
   };
   // Empty until the disk thread has opened it.
@@ -170,10 +169,12 @@ class AppendOnlyFile final : private StreamSink {
   void Abandon(const persistence::Status& why);
   bool is_wanted() const { return config_.appendonly && !has_yielded(); }
   bool is_standalone_replica() const { return !config_.has_bus() && !config_.replicaof_host.empty(); }
+  bool is_shared() const { return attached_ && (feed_.has_other_writer() || !has_lock()); }
   void AnnounceSecondWriter();
   bool YieldIfNotAlone();
   void Yield();
-  void Join();
+  void YieldIfReplaced();
+  void Join(std::string_view unwritten);
   void Resume();
   void EndYielding();
   void TakeLock();
@@ -213,8 +214,8 @@ class AppendOnlyFile final : private StreamSink {
                               [this] { return config_.has_bus(); }};
   AofSharing sharing_;
   ByteCounter since_yield_;
-  bool is_testing_lock_ = false, is_joining_ = false, is_turning_on_ = false;
-  int64_t other_wrote_ms_ = 0;                          // when another server's bytes were last noticed
+  bool is_testing_lock_ = false, is_turning_on_ = false;
+  int written_db_ = -1;  // of the stream, at the end of what the feed has written
   uint64_t changes_at_look_ = 0;                        // at the last WatchAndSync
   std::shared_ptr<Log> log_ = std::make_shared<Log>();  // replaced when the log is closed or abandoned
   bool outdated_ = false;

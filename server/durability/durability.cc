@@ -411,11 +411,14 @@ void Durability::ReplyWhenRewriteHasBegun(CommandContext& ctx, const StartReply&
 
 // Until the files exist, a start with appendonly would not load the RDB file.
 void Durability::ReplyWhenAofExists(CommandContext& ctx, const StartReply& reply) {
-  if (!aof_.is_opening() || services_.unit.nested() || ctx.session.link == nullptr) return reply(ctx.session, false);
+  if (!aof_.is_starting_rewrite() || services_.unit.nested() || ctx.session.link == nullptr)
+    return reply(ctx.session, false);
   const std::chrono::microseconds limit = DiskState::HungAfter(config_.cluster_node_timeout);
   DeferUntil(
-      ctx, loop_.now().mono_us + limit.count(), [this] { return !aof_.is_opening(); },
-      [this, reply](Session& client, WakeReason) { reply(client, aof_.is_opening() || aof_.last_start_failed()); });
+      ctx, loop_.now().mono_us + limit.count(), [this] { return !aof_.is_starting_rewrite(); },
+      [this, reply](Session& client, WakeReason) {
+        reply(client, aof_.is_starting_rewrite() || aof_.last_start_failed());
+      });
 }
 
 Error Durability::SetAppendOnly(bool on) {

@@ -249,6 +249,16 @@ def test_the_new_server_writes_the_aof_again_after_a_rewrite_by_the_old_one(opti
     equal(keys(new.start(appenddirname="appendonlydir.replaced")), ["early", "late", "old", "older"])
 
 
+def test_a_write_right_after_the_other_servers_rewrite_is_logged(options):
+    old, new = overlapping_servers(options.server)
+    with new.client() as client:
+        client.ok("SELECT", 1)
+        rewrite(old)
+        client.ok("SET", "late", 1)
+    kill_together(old, new)
+    equal(new.start().client().pipeline([("SELECT", 1), ("KEYS", "*")])[1], [b"late"])
+
+
 def displaced_by_the_new_server(binary, **settings):
     old = Server(binary, **AOF, **settings).start()
     old.call("SET", "early", 1)
@@ -284,10 +294,7 @@ def test_a_second_server_that_turns_the_aof_on_costs_the_first_no_write(options,
         contains(str(second.client()("BGREWRITEAOF")), "Can't execute an AOF background rewriting")
     for server, key in ((first, "a"), (second, "b")):
         server.call("SET", key, 1)
-    for server in (first, second):
-        server.signal(signal.SIGSTOP)  # so that neither outlives the other
-    for server in (first, second):
-        server.kill()
+    kill_together(first, second)
     equal(keys(first.start()), ["a", "b", "early"] + ["unread"] * (not first_is_idle))
 
 
@@ -306,6 +313,58 @@ def test_a_rolling_update_may_turn_the_aof_on_by_a_command(options, ending):
     equal(keys(old.start()), ["after", "before"])
     old.kill()
     equal(keys(old.start(appenddirname="appendonlydir.replaced")), ["after", "old"])
+
+
+def kill_together(*servers):
+    """Neither outlives the other."""
+    for server in servers:
+        server.stop()
+    for server in servers:
+        server.kill()
+
+
+@pytest.mark.parametrize("other", ["idle", "idle since the AOF was on", "replica"])
+def test_a_server_without_writes_of_its_own_does_not_keep_the_aof_from_being_turned_on(options, other):
+    server = Server(options.server, repl_diskless_sync_delay=0, appendonly="yes" if "was on" in other else "no").start()
+    server.call("SET", "a", 1)
+    role = {"replicaof": [server.host, server.port]} if other == "replica" else {}
+    second = Server(options.server, directory=server.directory, **AOF, **role).start()
+    server.call("CONFIG", "SET", "appendonly", "no")
+    with server.client() as client:
+        client.ok("SET", "b", 1)
+        equal(client("WAIT", len(role), 30_000), len(role))
+    until_rewritten(second)
+    second.stop()
+    server.call("SET", "c", 1)
+    server.call("CONFIG", "SET", "appendonly", "yes")
+    until_rewritten(server)
+    kill_together(server, second)
+    equal(keys(server.start(appendonly="yes")), ["a", "b", "c"])
+
+
+def test_only_the_server_that_writes_rewrites_automatically(options):
+    idle, busy = overlapping_servers(options.server, auto_aof_rewrite_min_size="1mb")
+    busy.call("CONFIG", "SET", "auto-aof-rewrite-percentage", 0)
+    busy.call("SET", "large", "x" * (2 << 20))
+    eventually(lambda: int(idle.info()["aof_current_size"]) > 2 << 20, 30, "the idle server sees the size")
+    busy.call("CONFIG", "SET", "auto-aof-rewrite-percentage", 100)
+    until_it_has_joined(idle)
+    equal(idle.info()["aof_rewrites"], "0")
+    kill_together(idle, busy)
+    contains(keys(idle.start()), "large")
+
+
+def test_a_server_goes_on_logging_while_it_makes_its_own_base(options):
+    old, new = overlapping_servers(options.server, enable_debug_command="yes")
+    rewrite(old)
+    until_it_has_joined(new)
+    new.call("CONFIG", "SET", "rdb-key-save-delay", 1_000_000)
+    new.call("DEBUG", "POPULATE", 100)
+    old.kill()
+    eventually(lambda: "rewriting started" in new.log(), 30, "the new server begins its base")
+    new.call("SET", "late", 1)
+    new.kill()
+    equal(keys(old.start()), ["early", "late", "old", "older"])
 
 
 def test_a_lock_that_is_never_released_does_not_keep_the_aof_from_being_turned_on(options):
