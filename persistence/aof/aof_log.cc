@@ -62,7 +62,7 @@ Result<AofIncrement> OpenLastIncrement(FileSystem& file_system, const AofPaths& 
   return AofIncrement(std::move(*file), path, *size);
 }
 
-Result<AofLog> AofLog::Open(FileSystem& file_system, AofPaths paths) {
+Result<AofLog> AofLog::Open(FileSystem& file_system, AofPaths paths, bool may_have_writer) {
   AofLog log(file_system, std::move(paths));
   bool single_file_pending = false;
   Result<AofManifest> manifest = ReadAofManifest(file_system, log.paths_, &single_file_pending);
@@ -84,6 +84,7 @@ Result<AofLog> AofLog::Open(FileSystem& file_system, AofPaths paths) {
   if (Status status = log.MeasureParts(); !status.ok()) return status;
   Result<bool> detached = file_system.Exists(log.DetachedIncrementPath());
   log.died_detached_ = detached.ok() && *detached;
+  if (may_have_writer) return log;
   if (!log.manifest_.empty()) log.DeleteLeftovers();
   log.DeleteHistory();
   return log;

@@ -51,8 +51,9 @@ Result<AofIncrement> OpenLastIncrement(FileSystem& file_system, const AofPaths& 
 class AofLog {
  public:
   // Reads the directory; a missing one is not an error. Writes only to take over a single-file AOF and to clean up what
-  // a crash left. `file_system` must outlive the log.
-  static Result<AofLog> Open(FileSystem& file_system, AofPaths paths);
+  // a crash left. `file_system` must outlive the log. With `may_have_writer`, such files may be those of another
+  // process's rewrite, and stay.
+  static Result<AofLog> Open(FileSystem& file_system, AofPaths paths, bool may_have_writer = false);
 
   const AofManifest& manifest() const { return manifest_; }
   bool empty() const { return manifest_.empty(); }     // nothing to load

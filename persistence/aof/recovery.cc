@@ -96,14 +96,6 @@ Result<RecoveryPlan> PlanRecovery(FileSystem& file_system, const RecoveryOptions
   return plan;
 }
 
-bool HasCommandsFrom(FileSystem& file_system, const RecoveryFile& file, uint64_t offset) {
-  if (file.kind != RecoveryFile::Kind::kAofIncrement) return false;
-  const Result<std::unique_ptr<File>> opened = file_system.Open(file.path, OpenMode::kRead);
-  std::string bytes(kChunkBytes, '\0');
-  const Result<size_t> count = opened.ok() ? (*opened)->ReadAt(offset, bytes) : opened.status();
-  return count.ok() && std::string_view(bytes.data(), *count).contains('*');  // no annotation has that character
-}
-
 Status CutFile(FileSystem& file_system, const std::string& path, uint64_t size) {
   Result<std::unique_ptr<File>> file = file_system.Open(path, OpenMode::kAppend);
   if (!file.ok()) return file.status();

@@ -56,9 +56,6 @@ struct RecoveryPlan {
 // Fails when a manifest cannot be read or names a missing file.
 Result<RecoveryPlan> PlanRecovery(FileSystem& file_system, const RecoveryOptions& options);
 
-// Whether an increment has more than annotations from `offset` on.
-bool HasCommandsFrom(FileSystem& file_system, const RecoveryFile& file, uint64_t offset);
-
 // Cuts `path` to its first `size` bytes, durably.
 Status CutFile(FileSystem& file_system, const std::string& path, uint64_t size);
 

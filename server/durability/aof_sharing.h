@@ -2,9 +2,9 @@
 // clock and no I/O.
 //
 // Two primaries append to the same file, as in Redis. A primary yields if the AOF begins with another server's data,
-// because that server has rewritten it, or was writing it when this one turned appendonly on. It then leaves the lock
-// to that server, and appends its further writes to that AOF. It makes a new AOF when Redis would rewrite, or when the
-// lock stays free and it has writes of its own.
+// because that server has rewritten it, or has continued it while this one changed nothing and had appendonly off. It
+// then leaves the lock to that server, and appends its further writes to that AOF. It makes a new AOF when Redis would
+// rewrite, or when the lock stays free and it has writes of its own.
 //
 // A replica may follow the other server, and would then log each write a second time. So it yields unless it is alone,
 // and appends nothing. It may also lag, so it must not replace the files of a primary that has only crashed. A link
@@ -36,7 +36,7 @@ class AofSharing {
   // Both servers see the same size, but only one may rewrite, and an idle one would drop the other's writes.
   bool IsMainWriter(uint64_t fed) const {
     const uint64_t own_bytes = fed - fed_alone_;
-    return other_bytes_ == 0 || (has_lock_ ? 2 * own_bytes >= other_bytes_ : own_bytes > 2 * other_bytes_);
+    return has_lock_ ? 2 * own_bytes >= other_bytes_ : own_bytes > 2 * other_bytes_;
   }
   void OnLock(bool has_lock) { has_lock_ = has_lock; }
   void Resume() { has_yielded_ = false; }

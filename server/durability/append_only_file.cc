@@ -97,7 +97,7 @@ int64_t AppendOnlyFile::now_s() const { return loop_.now().unix_s(); }
 persistence::Status AppendOnlyFile::Open() {
   sharing_.OnLock(files_.ChangeAofLock(DataFiles::AofLock::kTake));
   if (YieldIfNotAlone()) return {};
-  auto log = persistence::AofLog::Open(files_, PathsOf(config_));
+  auto log = persistence::AofLog::Open(files_, PathsOf(config_), /*may_have_writer=*/!has_lock());
   if (!log.ok()) return log.status();
   outdated_ = log_->emplace(std::move(*log)).died_detached();
   return {};
@@ -131,6 +131,7 @@ void AppendOnlyFile::AnnounceSecondWriter() {
   // Until the other server has noticed this line, it relies on its own last SELECT.
   feed_.Add(fmt::format("#TS:{}\r\n", now_s()));
   feed_.Write(AofFeed::Caller::kCommand);
+  sharing_.OnOtherWrote(0, feed_.fed());
   feed_.DelayWritesUntil(loop_.now().mono_ms() + kOtherServerNoticesMs);
 }
 
@@ -227,6 +228,11 @@ void AppendOnlyFile::TakeLock() {
 // ---- the turn
 
 void AppendOnlyFile::OnStream(std::string_view bytes, int64_t offset) {
+  const bool may_hold = is_shared() && !config_.has_bus() && !stream_.following();
+  if (may_hold || !removals_.empty()) [[unlikely]] {
+    if (may_hold && removals_.Hold(bytes, stats_)) return;
+    feed_.Add(removals_.Release(stats_));
+  }
   LogTime();
   positions_.BeforeStreamCommands(bytes, offset);
   feed_.Add(bytes);
@@ -311,6 +317,7 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
     looked_ms_ = now_ms;
     feed_.WantChecksum();
   }
+  if (!is_shared() && removals_.empty()) removals_.Release(stats_);  // so that it counts from here
   if (const uint64_t before = feed_.file_bytes(); feed_.NoticeOtherWriter())
     sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed());
   if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
@@ -416,8 +423,8 @@ bool AppendOnlyFile::StartRewrite(bool is_requested) {
   assert(!rewriting());
   // No write depends on such a rewrite, so a lock that only seems taken loses none.
   const bool is_optional = is_requested && (loadable() || !config_.appendonly);
-  spares_ = is_optional ? Spares::kLockHolder : is_turning_on_ ? Spares::kWriter : Spares::kNone;
-  is_turning_on_ = false;
+  spares_ = is_optional ? Spares::kLockHolder : may_join_ ? Spares::kWriter : Spares::kNone;
+  may_join_ = false;
   if (has_yielded() && is_requested && !is_standalone_replica() && sharing_.MayResumeOnRequest()) Resume();
   if (has_yielded()) {
     log::Warning("Cannot start rewriting the append-only file: another server is using it");
@@ -446,7 +453,7 @@ void AppendOnlyFile::CreateRewriteFiles() {
   const auto start = [result, log = log_, &files = files_, paths = PathsOf(config_), appending,
                       spares = spares_] {
     const bool is_locked = spares != Spares::kNone && !files.ChangeAofLock(DataFiles::AofLock::kTest);
-    const bool is_spared = is_locked && (spares == Spares::kLockHolder || files.HasOtherServerWrittenAof());
+    const bool is_spared = is_locked && (spares == Spares::kLockHolder || files.HasAofGrownSinceStart());
     if (!is_spared) result->emplace(StartRewriteOf(*log, files, paths, appending));
   };
   disk_.Run(start, [this, result, log = log_, rewrite = ++rewrites_] {
@@ -483,6 +490,7 @@ void AppendOnlyFile::OnRewriteFiles(RewriteFiles files, bool is_wanted) {
 // The snapshot for the base must begin right after this.
 void AppendOnlyFile::BeginRewrite(std::optional<persistence::AofIncrement> increment) {
   step_ = RewriteStep::kWritingBase;
+  if (attached_) feed_.Add(removals_.Release(stats_));
   if (config_.appendonly) ContinueIn(std::move(increment));
   rewritten_up_to_ = feed_.fed();
   rewritten_stream_offset_ = stream_.offset();
@@ -665,6 +673,7 @@ void AppendOnlyFile::GiveUpRewrite() {
 
 void AppendOnlyFile::Attach(persistence::AofIncrement increment) {
   attached_ = true;
+  removals_.Release(stats_);
   feed_.Open(std::move(increment));
   stream_.AddSink(*this);
 }
@@ -713,12 +722,11 @@ void AppendOnlyFile::TurnOff() {
   if (was_on) log::Notice("The append-only file is off; its files stay in {}", config_.appenddirname);
 }
 
-void AppendOnlyFile::TurnOn() {
+void AppendOnlyFile::TurnOn(bool has_only_loaded_aof) {
   Close();
   if (!is_standalone_replica()) EndYielding();
   TakeLock();
-  // The AOF may be that of a replica, and then has only older writes of this server.
-  is_turning_on_ = !config_.has_bus() && !is_standalone_replica() && !server_state_.has_replicas();
+  may_join_ = has_only_loaded_aof && !config_.has_bus() && !is_standalone_replica();
   disk_.Run([&files = files_] { files.SetAppendOnly(true); }, {});
 }
 

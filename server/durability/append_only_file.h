@@ -20,6 +20,7 @@
 #include "server/durability/aof_feed.h"
 #include "server/durability/aof_sharing.h"
 #include "server/durability/background_save.h"
+#include "server/durability/held_removals.h"
 #include "server/durability/position_recorder.h"
 #include "server/execution/stream.h"
 
@@ -105,8 +106,8 @@ class AppendOnlyFile final : private StreamSink {
   // ---- off and on
   // CONFIG SET appendonly no.
   void TurnOff();
-  // CONFIG SET appendonly yes. It includes LeaveOldLog.
-  void TurnOn();
+  // CONFIG SET appendonly yes. It includes LeaveOldLog. `has_only_loaded_aof`: the dataset has not changed since.
+  void TurnOn(bool has_only_loaded_aof);
   // The old files, if any, do not continue into what happens now: a rewrite makes a new base first.
   void LeaveOldLog();
   // A new base is made where the next start will look.
@@ -139,7 +140,7 @@ class AppendOnlyFile final : private StreamSink {
   // The other server whose AOF a rewrite leaves alone.
   enum class Spares : uint8_t {
     kNone,
-    kWriter,  // one that has the lock, and has logged writes that this server has not read
+    kWriter,  // one that has the lock, and has continued the AOF that this server has loaded
     kLockHolder,
   };
   // Empty until the disk thread has opened it.
@@ -213,8 +214,9 @@ class AppendOnlyFile final : private StreamSink {
   PositionRecorder positions_{[this](std::string_view line) { feed_.Add(line); }, stream_, server_state_,
                               [this] { return config_.has_bus(); }};
   AofSharing sharing_;
+  HeldRemovals removals_;
   ByteCounter since_yield_;
-  bool is_testing_lock_ = false, is_turning_on_ = false;
+  bool is_testing_lock_ = false, may_join_ = false;
   int written_db_ = -1;  // of the stream, at the end of what the feed has written
   uint64_t changes_at_look_ = 0;                        // at the last WatchAndSync
   std::shared_ptr<Log> log_ = std::make_shared<Log>();  // replaced when the log is closed or abandoned

@@ -92,7 +92,7 @@ FoundFiles DataFiles::Find() {
   found.record = DataRecord::Parse(record_file_.Read());
   found.is_copy = stamp == FileStamp() || stamp != found.record.self;
   found.rdb = PresentRdb();
-  const AofFiles aof = seen_aof_ = IdentifyAof();
+  const AofFiles aof = IdentifyAof();
   found.aof = aof.digest;
   found.aof_changed_ns = aof.changed_ns;
   if (!found.IsSame(aof.base, found.record.aof_base)) {
@@ -266,7 +266,6 @@ DataFiles::AofFiles DataFiles::IdentifyAof() {
     digest = persistence::Crc64(digest, fmt::format("{} {}", file.path, IdentifyRdb(file.path).id));
   aof.digest = fmt::format("{:016x}", digest);
   aof.bytes = plan->bytes;
-  aof.last = plan->files.back();
   aof.changed_ns = StatDataFile(plan->files.back().path).changed_ns;
   return aof;
 }
@@ -285,15 +284,14 @@ bool DataFiles::ChangeAofLock(AofLock change) {
 void DataFiles::SetAppendOnly(bool on) {
   const std::scoped_lock lock(mutex_);
   appends_ = on;
-  if (!on && IsAtHome()) seen_aof_ = IdentifyAof();
   has_yielded_as_replica_ &= on;
 }
 
 void DataFiles::NoteClosedAof() {
   const std::scoped_lock lock(mutex_);
-  if (!IsAtHome()) return;
-  const AofFiles aof = seen_aof_ = IdentifyAof();
-  if (!std::exchange(has_written_aof_, false)) return;
+  if (!has_written_aof_ || !IsAtHome()) return;
+  has_written_aof_ = false;
+  const AofFiles aof = IdentifyAof();
   read_aof_ = aof.base.id == record_.aof_base.id ? aof.digest : std::string();
   if (record_.aof == DataRecord::Aof::kCurrent) record_.aof = DataRecord::Aof::kLeft;
   WriteRecord();
@@ -308,12 +306,11 @@ void DataFiles::ForgetAof(bool as_replica) {
   WriteRecord();
 }
 
-bool DataFiles::HasOtherServerWrittenAof() {
+bool DataFiles::HasAofGrownSinceStart() {
   const std::scoped_lock lock(mutex_);
-  if (has_written_aof_ || !IsAtHome()) return false;
+  if (!IsAtHome()) return false;
   const AofFiles aof = IdentifyAof();
-  const bool is_same_file = aof.base.id == seen_aof_.base.id && aof.last.path == seen_aof_.last.path;
-  return persistence::HasCommandsFrom(*this, aof.last, is_same_file ? seen_aof_.last.bytes : 0);
+  return aof.base.id == record_.aof_base.id && aof.digest != found_aof_ && !has_written_aof_;
 }
 
 void DataFiles::KeepUnreadAof() {

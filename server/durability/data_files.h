@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "persistence/aof/aof_log.h"
-#include "persistence/aof/recovery.h"
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/config/config.h"
@@ -74,8 +73,8 @@ class DataFiles final : public persistence::FileSystem {
   void NoteClosedAof();
   // The AOF does not hold this server's data any more.
   void ForgetAof(bool as_replica = false);
-  // Whether the AOF has got commands since this server found or closed it.
-  bool HasOtherServerWrittenAof();
+  // Whether another server has appended to the AOF that this one has found.
+  bool HasAofGrownSinceStart();
   // Call it before a new AOF replaces the one that is there.
   void KeepUnreadAof();
 
@@ -102,7 +101,6 @@ class DataFiles final : public persistence::FileSystem {
   struct AofFiles {
     std::string digest;  // empty if there are none
     DataFile base;
-    persistence::RecoveryFile last;
     uint64_t bytes = 0;
     int64_t changed_ns = 0;
   };
@@ -122,7 +120,6 @@ class DataFiles final : public persistence::FileSystem {
   bool is_running_ = false;
   DataFile present_rdb_;               // at the last look
   std::string found_rdb_, found_aof_;  // the ID and the digest at the start
-  AofFiles seen_aof_;                  // at the start, or when this server closed it
   bool has_overruled_rdb_ = false;
   std::string read_aof_;  // the digest of an AOF whose data this server has
   bool has_written_aof_ = false, appends_ = false;

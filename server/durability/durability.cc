@@ -426,7 +426,7 @@ Error Durability::SetAppendOnly(bool on) {
     aof_.TurnOff();
     return {};
   }
-  aof_.TurnOn();
+  aof_.TurnOn(has_loaded_aof_ && services_.stats.dirty == dirty_at_start_ && !has_replaced_dataset_);
   // The new base waits for a dataset that is just arriving.
   if (dataset_incomplete() || StartRewrite() != Started::kFailed) return {};
   return "Unable to turn on AOF. Check server logs.";

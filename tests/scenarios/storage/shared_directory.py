@@ -303,16 +303,37 @@ def test_a_rolling_update_may_turn_the_aof_on_by_a_command(options, ending):
     old = Server(options.server, **AOF, **SNAPSHOTS).start()
     new = Server(options.server, directory=old.directory, appendonly="no").start()
     old.call("SET", "old", 1)
-    new.call("SET", "before", 1)
     new.call("CONFIG", "SET", "appendonly", "yes")
-    new.call("SET", "after", 1)
+    new.call("SET", "new", 1)
     equal(old.terminate(), 0)
     if ending is Server.kill:
         eventually(lambda: new.info()["aof_rewrites"] == "1", 30, "the new server makes its own AOF")
     ending(new)
-    equal(keys(old.start()), ["after", "before"])
+    equal(keys(old.start()), ["new"])
     old.kill()
-    equal(keys(old.start(appenddirname="appendonlydir.replaced")), ["after", "old"])
+    equal(keys(old.start(appenddirname="appendonlydir.replaced")), ["new", "old"])
+
+
+@pytest.mark.parametrize("rewrites", [False, True])
+def test_the_expirations_of_an_idle_server_delete_no_renewed_key(options, rewrites):
+    busy = Server(options.server, **AOF).start()
+    busy.call("SET", "session", 1, "EX", 1000)
+    idle = Server(options.server, directory=busy.directory, **AOF).start()
+    idle.call("PEXPIRE", "session", 1500)
+    busy.call("SET", "session", 2, "EX", 1000)
+    if rewrites:
+        rewrite(busy)
+    eventually(lambda: idle.info()["expired_keys"] == "1", 30, "the key expires on the idle server")
+    equal((idle.terminate(), busy.terminate(), busy.start().call("GET", "session")), (0, 0, b"2"))
+
+
+def test_a_write_after_an_expiration_is_replayed_alike_beside_another_server(options):
+    old, new = overlapping_servers(options.server)
+    new.call("SET", "n", 10, "PX", 1)
+    eventually(lambda: new.info()["expired_keys"] == "1", 30, "the key expires")
+    new.call("INCR", "n")
+    kill_together(old, new)
+    equal(old.start().call("GET", "n"), b"1")
 
 
 def kill_together(*servers):
