@@ -76,7 +76,9 @@ Decisions Voter::OnRequest(const NodeView& candidate, const Header& request) {
   };
   if (request.current_epoch < epoch) return {denial(fmt::format("this node is in epoch {} already", epoch))};
   if (last_vote_epoch_ == epoch) return {denial("this node voted in that epoch already")};
-  if (request.voters_version < view_.voters().version)
+  // Redis and Valkey send no version. They count the primaries, which is right whenever no voters are listed.
+  const bool counts_primaries_rightly = (candidate.abilities & kListsVoters) == 0 && !view_.voters().listed();
+  if (request.voters_version < view_.voters().version && !counts_primaries_rightly)
     return {decide::Pong{&candidate}, denial("its list of voters is outdated")};
   if (me.votes_with_slots && ServesSlots(me)) {
     const NodeView* predecessor = view_.nodes.Find(predecessor_);

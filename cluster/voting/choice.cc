@@ -71,6 +71,9 @@ class Choice {
       if (IsMember(*node) && (node->in_voter_list || IsReachable(*node))) list.push_back(node->id);
     std::ranges::copy_if(view_.voters().list, std::back_inserter(list),
                          [this](const NodeId& id) { return MayBeNew(id); });
+    // Otherwise the primaries would vote, and one or two of them cannot be replaced when the absent node returns.
+    for (const NodeView* node : absent_)
+      if (node->in_voter_list && list.size() < kClusterVotersMin && !stops_take_majority_) list.push_back(node->id);
     return list.size() >= kClusterVotersMin ? list : VoterList();
   }
 

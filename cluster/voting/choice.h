@@ -3,7 +3,8 @@
 // The choice depends on the members and their places. A node that is merely unreachable from here stays a voter, so
 // nodes with different views do not undo each other's changes. A voter loses its place in two ways:
 //
-//   absent    A majority has marked it FAIL, and no node has reached it for kAbsentTimeouts node timeouts.
+//   absent    A majority has marked it FAIL, and no node has reached it for kAbsentTimeouts node timeouts. With
+//             `cluster-voters all`, the last three voters stay.
 //   stopping  It shuts down, and the other voters would be no majority. It waits for that change (departure.h).
 #pragma once
 

@@ -81,3 +81,35 @@ def test_another_server_brings_the_default_rule_back(options):
     for server in own:
         server.call("CLUSTER", "FORGET", id)
     wait_for_voters(own, "all", 3)
+
+
+def test_a_voter_that_was_away_for_long_helps_to_replace_the_primary(options):
+    cluster = create(options.server, shards=1, nodes=3, cluster_voters="all")
+    primary, replica, away = cluster.servers
+    wait_for_voters(cluster.servers, "all", 3)
+    id = node_id(away)
+    away.kill()
+    eventually(lambda: nodes_seen_by(primary)[id].failed, 60)
+    until_s = int(primary.info()["uptime_in_seconds"]) + 12  # six node timeouts
+    eventually(lambda: int(primary.info()["uptime_in_seconds"]) > until_s, 60, interval_s=0.5)
+    with primary.client() as client:
+        equal((client("SET", "k", 1), client("WAIT", 1, 30_000)), (b"OK", 1))
+    primary.kill()
+    away.start()
+    equal(eventually(lambda: replica.call("INCR", "k"), 60, ignore=NOT_YET), 2)
+
+
+@pytest.mark.against("debian", "valkey")
+def test_another_server_is_elected_after_the_list_has_ended(options):
+    cluster = create(options.server, shards=3, nodes=3, cluster_voters="all")
+    own = list(cluster.servers)
+    wait_for_voters(own, "all", 3)
+    del cluster.options["cluster_voters"]
+    other = cluster.add_server(options.reference)
+    other.call("CLUSTER", "MEET", own[0].host, own[0].port)
+    wait_for_voters(own, "primaries", 3)
+    eventually(lambda: other.call("CLUSTER", "REPLICATE", node_id(own[0])), ignore=NOT_YET)
+    cluster.wait_until_agreed()
+    cluster.wait_until_replicas_online()
+    own[0].kill()
+    eventually(lambda: other.info()["role"] == "master", 60, "the replica is elected")
