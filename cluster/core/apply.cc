@@ -111,6 +111,7 @@ struct Core::Impl::Applier {
   void operator()(const decide::TakeSlots& take) const {
     for (const Slot slot : take.slots) {
       d.importing_from.Close(slot);
+      d.recent_imports.NoteReplicasOfOwner(slot);
       d.AssignSlot(slot, &d.me());
     }
   }

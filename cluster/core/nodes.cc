@@ -47,6 +47,7 @@ void Core::Impl::RemoveNode(NodeView* node) {
   if (keyring.Forget(node->id)) Emit(SaveSecret{});
   lease.OnNodeRemoved(node->id);
   voter.OnNodeRemoved(node->id);
+  recent_imports.OnNodeRemoved(node->id);
   nodes.Remove(*node);
   map_changed = true;
 }

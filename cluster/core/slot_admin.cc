@@ -117,6 +117,7 @@ Error Core::Impl::SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slo
   }
   if (keys_in_slot == 0) migrating_to.Close(slot);
   if (was_mine && node != &me()) emptied.set(slot);
+  if (node == &me() && importing_from[slot]) recent_imports.NoteReplicasOfOwner(slot);
   AssignSlot(slot, node);
   state_check_wanted = true;
   // The giver lets go as soon as it hears of our claim, so a power loss must not take the claim back.

@@ -5,6 +5,9 @@
 //
 // The source may also have given the slot up while a third node did not notice. An UPDATE from that node must not take
 // the slot away, or no node would own it.
+//
+// A replica of the source may learn of the new owner much later than it deletes the keys. After a TAKEOVER, its claim
+// would win too. So this node also defends a slot, however it came here, until that replica has reported without it.
 #pragma once
 
 #include <map>
@@ -19,7 +22,10 @@ class RecentImports {
   RecentImports(const ClusterView& view, const Lease& lease) : view_(view), lease_(lease) {}
 
   void Add(Slot slot, const NodeId& source) { imports_[slot] = {source, view_.now}; }
-  void Remove(Slot slot) { imports_.erase(slot); }
+  // Before this node takes the slot from its present owner, by any kind of migration.
+  void NoteReplicasOfOwner(Slot slot);
+  void Remove(Slot slot);
+  void OnNodeRemoved(const NodeId& id) { unaware_.erase(id); }
   bool Defends(Slot slot, const NodeView& claimant) const;
   // The slots for which an UPDATE about `claimant` is ignored. Only its own claim can take them.
   SlotSet AwaitingClaimOf(const NodeView& claimant) const;
@@ -39,6 +45,7 @@ class RecentImports {
   const ClusterView& view_;
   const Lease& lease_;
   std::map<Slot, Import> imports_;
+  std::map<NodeId, SlotSet> unaware_;  // the replicas that may still take these slots for their shard's
 };
 
 }  // namespace tessera::cluster

@@ -178,6 +178,29 @@ TEST_F(Scenario, AfterARestartOfAllTheReplicaOfALostVolumeIsElected) {
   EXPECT_GE(w.server(3).log.size(), held);
 }
 
+// The replica gets the deletions from its primary, and no news of the slot's new owner.
+TEST_F(Scenario, ATakeoverDoesNotTakeBackASlotWhoseKeysHaveMoved) {
+  for (const bool atomically : {false, true}) {
+    World& w = Cluster();
+    const Slot slot = w.tracked_slots().front();
+    ASSERT_TRUE(w.core(0).me().slots.test(slot));
+    const std::vector<uint64_t> values = w.server(0).data.at(slot).all();
+    for (const int other : {1, 2, 4, 5}) {
+      w.Block(3, other);
+      w.Block(other, 3);
+    }
+    atomically ? w.MigrateAtomically(SlotSet().set(slot), 0, 1) : w.Reshard({slot}, 0, 1, 1000);
+    ASSERT_TRUE(
+        w.RunUntil(kTimeout, [&] { return w.core(1).me().slots.test(slot) && !w.server(3).data.contains(slot); }));
+    w.Run(3 * kTimeout);
+    ASSERT_EQ(w.Failover(3, FailoverMode::kTakeover), "");
+    w.MendNetwork();
+    ASSERT_TRUE(Agreement());
+    ASSERT_TRUE(w.core(1).me().slots.test(slot)) << atomically;
+    for (const uint64_t value : values) EXPECT_TRUE(w.server(1).data.at(slot).Has(value));
+  }
+}
+
 // Each side of the partition has a majority of what it takes for the primaries. The checker reports an epoch that is
 // won twice.
 TEST_F(Scenario, BothSidesOfATakeoverElectInEpochsOfTheirOwn) {
