@@ -131,6 +131,9 @@ class Core {
   Error SetSlotStable(Millis now, Slot slot, Effects& effects);
   // `keys_in_slot`: this node's number of keys in `slot`, asked by the shell beforehand.
   Error SetSlotNode(Millis now, Slot slot, std::string_view owner, size_t keys_in_slot, Effects& effects);
+  // Whether this replica answers SETSLOT NODE with OK, because it has given away its last slot. redis-cli sends each new
+  // owner to all primaries of its plan, and stops at an error. The bus brings the same news.
+  bool IgnoresNewOwner(std::string_view owner) const;
   // As a replica: the primary has changed a mark. False if the mark names a node that is not known yet.
   bool CopyPrimaryMark(Millis now, Slot slot, const SlotMark& mark, Effects& effects);
   // As a replica: whether the keys of these slots of other shards are to be dropped at a promotion.

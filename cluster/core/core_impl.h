@@ -141,6 +141,7 @@ struct Core::Impl : ClusterView {
   // ---- what the shell has been told, or will be
   // Slots that have left this node or its primary. Their keys are dropped at a start and at a promotion.
   SlotSet emptied;
+  bool gave_last_slot = false;             // to another shard, and so became a replica
   SlotSet lost_while_loading;              // their keys are dropped once all keys are loaded
   std::optional<FollowPrimary> following;  // none on a primary
   Epoch saved_epoch = 0;                   // the current epoch when a save was last requested

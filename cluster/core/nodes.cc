@@ -118,6 +118,7 @@ void Core::Impl::BecomeKnownReplica(NodeView* node, NodeView* primary) {
 
 void Core::Impl::BecomeReplicaOf(NodeView* primary) {
   CLUSTER_INVARIANT(primary != &me());
+  gave_last_slot = IsPrimary(me()) ? emptied.any() && me().shard_id != primary->shard_id : gave_last_slot;
   if (me().shard_id != primary->shard_id) {
     CloseOpenSlots();
     copy.OnNewShard();

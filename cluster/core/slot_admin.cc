@@ -93,6 +93,11 @@ Error Core::SetSlotStable(Millis now, Slot slot, Effects& effects) {
   return {};
 }
 
+bool Core::IgnoresNewOwner(std::string_view owner) const {
+  const NodeView* node = Find(owner);
+  return IsReplica(me()) && impl_->gave_last_slot && node != nullptr && IsPrimary(*node);
+}
+
 Error Core::SetSlotNode(Millis now, Slot slot, std::string_view owner, size_t keys_in_slot, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   return impl_->SetSlotNode(slot, owner, keys_in_slot);

@@ -46,7 +46,7 @@ int ClusterDatabases::CountFor(const Session& session) const {
 int ClusterDatabases::DatabaseToMigrate(const Session& session, cluster::Slot slot) const {
   const cluster::Core& core = services_.cluster->core();
   const bool is_leaving = core.MigratingTo(slot) != nullptr || (IsPrimary(core.me()) && !core.me().slots[slot]);
-  if (session.db != 0 || session.sees_one_server() || !is_leaving || IsFixed()) return session.db;
+  if (session.db != 0 || session.sees_one_server() || !is_leaving) return session.db;
   for (int db = 0; db < services_.keyspace.database_count(); ++db) {
     if (services_.keyspace.db(db).CountInSlot(slot) == 0) continue;
     const std::string number = std::to_string(db);

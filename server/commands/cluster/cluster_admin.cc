@@ -314,6 +314,8 @@ void SetSlot(CommandContext& ctx, ClusterShell& shell) {
     if (ctx.session.kind == SessionKind::kPrimary) shell.marks().Apply(ctx.argv);
     return ctx.reply.Ok();
   }
+  const bool names_owner = ctx.argv.size() > 4 && protocol::EqualsIgnoreCase(ctx.argv[3], "NODE");
+  if (names_owner && shell.core().IgnoresNewOwner(ctx.argv[4])) return ctx.reply.Ok();
   // Asked before the slot is even read, as Redis does.
   if (shell.core().me().is(cluster::kReplica)) return ctx.reply.Error("ERR Please use SETSLOT only with masters.");
   const auto slot = SlotOrReply(ctx, ctx.argv[2]);

@@ -130,3 +130,14 @@ def test_no_key_of_an_open_slot_gets_a_second_value_through_another_database(opt
             target.pipeline([["GET", "{b}k"], ["SELECT", 1], ["GET", "{b}k"], ["COPY", "{b}k", "{b}copy", "DB", 0]]),
             [b"in 0", b"OK", b"in 1", 1],
         )
+
+
+def test_redis_cli_moves_the_keys_of_all_databases(options):
+    shards = Shards(options.server, cluster_databases=DATABASES)
+    first_key = next(key for key in map(str, range(100_000)) if key_slot(key) == 0)
+    with shards.source.client() as client:
+        client.pipeline([("SELECT", 1), ("SET", first_key, "in 1"), ("SELECT", 2), ("SET", first_key, "in 2")])
+    ends = ("--cluster-from", node_id(shards.source), "--cluster-to", node_id(shards.target))
+    shards.redis_cli("--cluster", "reshard", shards.source.address, *ends, "--cluster-slots", 1, "--cluster-yes")
+    with shards.target.client() as client:
+        equal(client.pipeline([("SELECT", 1), ("GET", first_key), ("SELECT", 2), ("GET", first_key)])[1::2], [b"in 1", b"in 2"])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from support.cluster import node_id
+from support.cluster import Cluster, node_id
 from support.in_sync import wait_for_in_sync
 from support.scenario import equal
 from support.shards import SLOT, Shards, ended_migration, marks, owner_seen_by
@@ -67,3 +67,19 @@ def test_timeout_waits_for_the_replicas(options):
     equal((client.read(), marks(replica)), (b"OK", [f"[{SLOT}->-{target_id}]"]))
     equal(client("CLUSTER", "SETSLOT", SLOT, "NODE", "x", "TIMEOUT", 0), b"ERR Unknown node x")
     equal((client("CLUSTER", "SETSLOT", SLOT, "STABLE", "TIMEOUT", 0), marks(replica)), (b"OK", []))
+
+
+@pytest.mark.extended
+def test_a_rebalance_empties_two_primaries(options):
+    cluster = Cluster(options.server, nodes=3)
+    keeper, *leaving = cluster.servers
+    for number, (server, slots) in enumerate(zip(cluster.servers, ((40, SLOTS - 1), (0, 19), (20, 39))), 1):
+        server.call("CLUSTER", "SET-CONFIG-EPOCH", number)
+        server.call("CLUSTER", "ADDSLOTSRANGE", *slots)
+    for server in leaving:
+        server.call("CLUSTER", "MEET", keeper.host, keeper.port)
+    cluster.wait_until_agreed()
+    weights = [f"{node_id(server)}=0" for server in leaving]
+    cluster.redis_cli("--cluster", "rebalance", keeper.address, "--cluster-threshold", "0.01", "--cluster-weight", *weights)
+    cluster.wait_until_agreed()
+    equal(cluster.nodes()[node_id(keeper)].slots, SLOTS)
