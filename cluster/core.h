@@ -197,6 +197,8 @@ class Core {
   const NodeView* NodeWithoutInSync() const;  // a voter or a node of this shard that cannot take part; null: none
   // This primary has restarted, and a replica may have more data (restart.h). No replica may synchronise meanwhile.
   bool ComparesWithReplicas() const;
+  // The address in nodes.conf while this node uses a provisional one (OwnAddress); otherwise empty.
+  const std::string& AwaitedAddress() const;
   // Whether this replica would stand for election if its primary failed now.
   bool WouldStandForElection() const;
   // Another process runs under this node's ID (core/clones.cc). This one must not act as a member.

@@ -88,6 +88,8 @@ struct PreviousProcessEnded {};
 struct OwnAddress {
   std::string ip;
   bool guessed = false;  // one of several; the first connection from a known node corrects it
+  // The machine's network may not be up yet. nodes.conf keeps the earlier address, until another machine uses this one.
+  bool provisional = false;
 };
 // The answer to AskSeeds: where nodes of this cluster might be found (ip and bus_port count).
 struct SeedsResolved {

@@ -322,6 +322,8 @@ void Core::Impl::NoticeNewcomerInPlaceOf(NodeView* node, const Received& r) {
 // False = no need: one is under way, or nobody could be there.
 bool Core::Impl::Probe(NodeView* node, const Endpoint& target, bool by_name) {
   if (is_clone) return false;
+  // The nodes that have not moved on yet still report each other there.
+  if (!by_name && target.ip == given_up_ip) return false;
   if (!by_name && (target.ip.empty() || target.bus_port == 0 || SamePlace(target, me().endpoint))) return false;
   size_t recent = 0;
   for (const auto& [id, link] : probes) {
@@ -468,10 +470,21 @@ void Core::Impl::OnSeeds(const SeedsResolved& seeds) {
 void Core::Impl::OnOwnAddress(const OwnAddress& event) {
   if (!options.announced.ip.empty() || event.ip.empty()) return;
   own_address_guessed = event.guessed;
+  const bool was_provisional = !saved_ip.empty();
+  saved_ip = !event.provisional ? std::string() : was_provisional ? saved_ip : me().endpoint.ip;
+  if (was_provisional) WantSave();
   if (event.ip == me().endpoint.ip) return;
-  // Connections to an address that is gone stall without closing.
-  for (const NodeView* node : nodes.all())
-    if (node->outbound && node->endpoint.ip == me().endpoint.ip) CloseLinkById(node->outbound);
+  given_up_ip = was_provisional ? me().endpoint.ip : std::string();
+  for (NodeView* node : nodes.all()) {
+    if (node == &me() || node->endpoint.ip != me().endpoint.ip) continue;
+    // Connections to an address that is gone stall without closing.
+    if (node->outbound) CloseLinkById(node->outbound);
+    if (!was_provisional) continue;
+    // The other nodes of this machine still answer at a provisional address, so no search would move them.
+    Endpoint moved = node->endpoint;
+    moved.ip = event.ip;
+    MoveTo(node, std::move(moved));
+  }
   SetOwnIp(event.ip);
   map_changed = true;
   WantSave();
@@ -479,6 +492,7 @@ void Core::Impl::OnOwnAddress(const OwnAddress& event) {
 }
 
 void Core::Impl::SetOwnIp(const std::string& ip) {
+  if (ip == options.announced.ip) saved_ip.clear();
   if (!me().endpoint.ip.empty()) former_ips.insert(me().endpoint.ip);
   former_ips.erase(ip);
   me().endpoint.ip = ip;

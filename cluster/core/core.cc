@@ -283,6 +283,7 @@ bool Core::WouldStandForElection() const {
   const NodeView* primary = impl_->nodes.PrimaryOf(me());
   return primary != nullptr && !me().is(kNoFailover) && !IsClone() && impl_->election.MayStand(*primary);
 }
+const std::string& Core::AwaitedAddress() const { return impl_->saved_ip; }
 const InSyncState& Core::in_sync() const { return impl_->in_sync.state(); }
 const NodeView* Core::NodeWithoutInSync() const { return impl_->in_sync.UnableNode(); }
 Epoch Core::current_epoch() const { return impl_->current_epoch; }

@@ -122,6 +122,8 @@ struct Core::Impl : ClusterView {
   bool unproven_links = true;            // `links` has to be searched at the next tick
   std::map<NodeId, Millis> met;          // when this process completed a handshake with the node
   bool own_address_guessed = false;      // see OwnAddress
+  std::string saved_ip;                  // in place of a provisional address; empty if there is none
+  std::string given_up_ip;               // the last provisional address
   std::set<std::string> former_ips;      // of this machine, see SetOwnIp
   bool has_new_bus_port = false;         // it differs from the one in nodes.conf
   Millis wall_ahead_ms = 0;              // see Tick

@@ -130,7 +130,8 @@ void Core::Impl::AppendNodeLine(std::string& text, const NodeView& node, std::op
   const Endpoint& e = node.endpoint;
   const bool for_file = !who;
   auto put = std::back_inserter(text);
-  fmt::format_to(put, FMT_COMPILE("{} {}:{}@{}"), node.id.view(), who ? IpFor(e, *who) : e.ip,
+  const std::string& ip_in_file = !saved_ip.empty() && e.ip == me().endpoint.ip ? saved_ip : e.ip;
+  fmt::format_to(put, FMT_COMPILE("{} {}:{}@{}"), node.id.view(), who ? IpFor(e, *who) : ip_in_file,
                  who                   ? PortFor(e, *who)
                  : options.tls_cluster ? e.tls_port
                                        : e.port,

@@ -12,6 +12,8 @@
 #include <fstream>
 #include <utility>
 
+#include "server/net/socket_address.h"
+
 namespace tessera {
 namespace {
 
@@ -72,23 +74,23 @@ std::vector<std::string> InterfaceAddresses() {
 }
 
 bool IsOwnAddress(const std::string& ip) {
-  sockaddr_storage storage{};
-  socklen_t length = 0;
-  if (auto* v4 = reinterpret_cast<sockaddr_in*>(&storage); inet_pton(AF_INET, ip.c_str(), &v4->sin_addr) == 1) {
-    v4->sin_family = AF_INET;
-    length = sizeof *v4;
-  } else if (auto* v6 = reinterpret_cast<sockaddr_in6*>(&storage);
-             inet_pton(AF_INET6, ip.c_str(), &v6->sin6_addr) == 1) {
-    v6->sin6_family = AF_INET6;
-    length = sizeof *v6;
-  } else {
-    return false;
-  }
-  const int fd = socket(storage.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  const std::optional<SocketAddress> address = SocketAddress::Of(ip, 0);
+  const int fd = address ? socket(address->storage.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
   if (fd < 0) return false;
-  const bool own = bind(fd, reinterpret_cast<const sockaddr*>(&storage), length) == 0;
+  const bool own = bind(fd, reinterpret_cast<const sockaddr*>(&address->storage), address->length) == 0;
   close(fd);
   return own;
+}
+
+std::string SourceAddressFor(const std::string& ip) {
+  constexpr uint16_t kAnyPort = 9;
+  std::optional<SocketAddress> address = SocketAddress::Of(ip, kAnyPort);
+  const int fd = address ? socket(address->storage.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+  if (fd < 0) return {};
+  auto* const raw = reinterpret_cast<sockaddr*>(&address->storage);
+  const bool has_route = connect(fd, raw, address->length) == 0 && getsockname(fd, raw, &address->length) == 0;
+  close(fd);
+  return has_route ? address->ip() : std::string();
 }
 
 }  // namespace tessera

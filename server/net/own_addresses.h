@@ -12,6 +12,8 @@ namespace tessera {
 std::vector<std::string> InterfaceAddresses();
 // Whether sockets here can be bound to it.
 bool IsOwnAddress(const std::string& ip);
+// The address from which this machine would reach `ip`. Empty if it has no route there. No packet is sent.
+std::string SourceAddressFor(const std::string& ip);
 
 inline bool IsLoopbackAddress(std::string_view ip) { return ip.starts_with("127.") || ip == "::1"; }
 

@@ -1,6 +1,7 @@
 #include "server/cluster/bus/discovery.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "cluster/start.h"
 #include "server/cluster/bus/node_address.h"
@@ -39,12 +40,15 @@ void Discovery::CheckOwnAddress(const std::string& old) {
   const auto unlike = [&old](const std::string& ip) {
     return 2 * (IsLoopbackAddress(ip) != IsLoopbackAddress(old)) + (IsV6(ip) != IsV6(old));
   };
-  std::stable_sort(own.begin(), own.end(),
-                   [&](const std::string& a, const std::string& b) { return unlike(a) < unlike(b); });
+  const std::string routed = SourceAddressFor(old);
+  std::ranges::stable_sort(own, {}, [&](const std::string& ip) { return std::pair(unlike(ip), ip != routed); });
   log::Notice("The address in the cluster configuration, {}, no longer belongs to this machine; using {}", old,
               own.front());
   const bool guessed = own.size() > 1 && unlike(own[0]) == unlike(own[1]);
-  deliver_(cluster::OwnAddress{own.front(), guessed});
+  // Without a route, the machine may have only a container bridge so far.
+  const bool provisional = anywhere && routed.empty();
+  if (provisional) usual_addresses_ = own;
+  deliver_(cluster::OwnAddress{own.front(), guessed, provisional});
   // With several interfaces, the announced name decides.
   if (!guessed || config_.cluster_announce_hostname.empty()) return;
   resolver_.Resolve(config_.cluster_announce_hostname,
@@ -55,8 +59,18 @@ void Discovery::CheckOwnAddress(const std::string& old) {
                     });
 }
 
+void Discovery::ReplaceProvisionalAddress(const std::string& awaited) {
+  if (const std::string routed = SourceAddressFor(awaited); !routed.empty())
+    return deliver_(cluster::OwnAddress{routed});
+  const std::vector<std::string> earlier = std::exchange(usual_addresses_, InterfaceAddresses());
+  for (const std::string& ip : usual_addresses_)
+    if (IsV6(ip) == IsV6(awaited) && !std::ranges::contains(earlier, ip))
+      return deliver_(cluster::OwnAddress{.ip = ip, .provisional = true});
+}
+
 void Discovery::FollowOwnAddress(const cluster::Core& core) {
   const std::string old = cluster::AddressToCheck(core);
+  if (!old.empty() && !core.AwaitedAddress().empty()) return ReplaceProvisionalAddress(core.AwaitedAddress());
   const auto shares_address = [&](const cluster::NodeView* node) {
     return node != &core.me() && node->endpoint.ip == old;
   };

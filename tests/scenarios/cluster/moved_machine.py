@@ -1,6 +1,7 @@
 """All nodes are on one machine, and its address changes. The nodes have neither seeds nor host names."""
 
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -113,3 +114,32 @@ def test_two_clusters_with_replicas_on_one_machine(options):
                 cluster.wait_until_replicas_online()
                 for server in cluster.servers:
                     equal((len(nodes_seen_by(server)), value_at(server), server.info("server")["config_warnings"]), (6, str(number), ""))
+
+
+@pytest.mark.release
+@pytest.mark.in_child(launch=namespaces.run_inside)
+@pytest.mark.parametrize("comes", ["old address", "new address"])
+def test_the_nodes_start_before_the_machine_has_its_address(options, comes):
+    with namespaces.Network(1) as network:
+        (host,) = network.hosts
+        for words in ("link add docker0 type bridge", "addr add 172.17.0.1/16 dev docker0", "link set docker0 up"):
+            run([*host.prefix, "ip", *words.split()])
+        cluster = Cluster(options.server, nodes=3, hosts=[host] * 3, bind="0.0.0.0")
+        cluster.create(replicas=0)
+        run(["redis-cli", "-c", "-h", host.address, "-p", cluster.servers[0].port, "SET", "k", "v"])
+        for server in cluster.servers:
+            equal(server.terminate(), 0)
+        run([*host.prefix, "ip", "addr", "flush", "dev", "eth0"])
+        for server in cluster.servers:
+            server.launch()
+
+        def value_inside(server):
+            return run([*host.prefix, "redis-cli", "-c", "-p", server.port, "GET", "k"], check=False).strip()
+
+        eventually(lambda: [value_inside(server) for server in cluster.servers] == ["v"] * 3, 60, "the nodes serve on the bridge")
+        assert not any("172.17.0.1" in Path(server.path("nodes.conf")).read_text() for server in cluster.servers)
+        host.move(host.address if comes == "old address" else f"{network.subnet}.42")
+        for server in cluster.servers:
+            server.host = host.address
+        wait_until_found(cluster, host.address)
+        equal([value_at(server) for server in cluster.servers], ["v"] * 3)
