@@ -149,6 +149,12 @@ void ClusterShell::DatasetLoaded() {
   if (has_slots()) shape_->DatasetLoaded();
 }
 
+// The core learns of a link only at the next tick.
+bool ClusterShell::LacksPrimaryData() const {
+  const cluster::NodeView& me = core_->me();
+  return IsReplica(me) && me.copy.state == cluster::CopyState::kForeign && !services_.replication.primary_link_up();
+}
+
 bool ClusterShell::IsSpare() const {
   const cluster::NodeView& me = core_->me();
   return has_slots() && me.slot_count == 0 && me.is(cluster::kPrimary) && !imports_->under_way() &&

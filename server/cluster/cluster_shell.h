@@ -104,6 +104,8 @@ class ClusterShell {
   ShapeShell& shape() { return *shape_; }
   SettingsShell& settings() { return *settings_; }
   transactions::TransactionShell& transactions() { return *transactions_; }
+  // Whether this replica has never had its primary's data, or has lost it. It must not report keys as missing.
+  bool LacksPrimaryData() const;
   // While it is set, the node refuses the commands for data: its users may be outdated.
   bool catching_up() const { return catching_up_; }
   void set_catching_up(bool catching_up) { catching_up_ = catching_up; }

@@ -216,6 +216,7 @@ bool Gates::AreOpenToReads(int64_t now_us) {
 
 bool Gates::ServesRead(const Session& session, uint16_t slot) const {
   if (services_.cluster != nullptr) return services_.cluster->router().ServesAnyRead(slot, session.readonly);
+  if (services_.group != nullptr && services_.bus->LacksPrimaryData()) return false;
   return !NeedsPrimary(session, kReadOnly) ||
          !(services_.replication.is_replica() || services_.replication.failover().giving_way());
 }
@@ -355,6 +356,8 @@ Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
   }
   if (services_.group != nullptr && MayReadData(row))
     if (std::string refusal = services_.group->ReadRefusal(); !refusal.empty()) return refusal;
+  if (services_.group != nullptr && row.has(kReadOnly) && !row.keys.empty() && services_.bus->LacksPrimaryData())
+    return "MASTERDOWN This replica has not received its primary's data yet";
   const Replication& replication = services_.replication;
   if (!session.follows || !replication.is_replica()) return {};
   return IsForPrimary(services_, session, row, argv) ? RedirectToPrimary(replication) : Error();

@@ -99,7 +99,9 @@ bool Router::ServesAnyRead(cluster::Slot slot, bool after_readonly) const {
   if (settled_[slot]) return true;
   if (!after_readonly || !core_->ok() || !core_->me().is(cluster::kReplica)) return false;
   const cluster::NodeView* owner = core_->OwnerOf(slot);
-  return owner != nullptr && owner->id == core_->me().primary && core_->MigratingTo(slot) == nullptr;
+  const bool is_settled_at_primary =
+      owner != nullptr && owner->id == core_->me().primary && core_->MigratingTo(slot) == nullptr;
+  return is_settled_at_primary && !services_.cluster->LacksPrimaryData();
 }
 
 void Router::AddKey(const Footprint::Key& key, SlotKeys& keys) const {
@@ -141,7 +143,8 @@ Route Router::Judge(const Footprint& footprint, const SlotKeys& keys, const Send
   const cluster::NodeView& me = core_->me();
   // A replica answers as its primary would, but only to READONLY clients and for shard channels.
   const bool replica = me.is(cluster::kReplica);
-  if (replica && !only_channels && !(sender.readonly && read_only)) return {Route::Kind::kMoved, slot, owner};
+  const bool may_read = sender.readonly && read_only && !services_.cluster->LacksPrimaryData();
+  if (replica && !only_channels && !may_read) return {Route::Kind::kMoved, slot, owner};
   const bool mine = owner->id == (replica ? me.primary : me.id);
   const cluster::NodeView* to = core_->MigratingTo(slot);
   const cluster::NodeView* from = core_->ImportingFrom(slot);
