@@ -311,6 +311,7 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "tls-port",
                      "tls-cluster",
                      "availability-zone",
+                     "availability-host",
                      "tls-cluster-mixed",
                      "tls-replication"},
                     [this](const Config&, const Config&) {

@@ -136,6 +136,7 @@ inline constexpr Millis kManualFailoverTimeoutMs = 5000;  // the default, and fi
 struct FailoverOptions {
   uint32_t priority = 0;  // among replicas with the same data, the lowest is elected
   Millis manual_timeout_ms = kManualFailoverTimeoutMs;
+  uint64_t host = 0;  // as in Placement
   bool operator==(const FailoverOptions&) const = default;
 };
 

@@ -26,7 +26,7 @@
 //      type 0x7411 followed   incarnation u64; it comes after the in-sync extension, and belongs to it
 //      type 0x7413 lineage    history u64, offset u64, best guess u64, forks; likewise
 //                             fork := epoch u64, offset u64, history u64, parent u64
-//      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms)
+//      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms) [, host u64]
 //      type 0x7421 placement  zone u64, host u64, rule u64 (always 1; 0.5.0 reads it)
 //      type 0x7422 ping time  u64, by the clock of the node that sends the ping; the pong repeats it
 //      type 0x7430 process    number u64, question u64, answer u64, original u64
@@ -129,11 +129,12 @@ void WriteMemberReport(FieldWriter& w, const MemberReport& report) {
 }
 
 void WriteFailoverOptions(FieldWriter& w, const FailoverOptions& options) {
-  w.U32(kExtensionHeaderSize + 8);
+  w.U32(kExtensionHeaderSize + 16);
   w.U16(kFailoverOptions);
   w.U16(0);
   w.U32(options.priority);
   w.U32(static_cast<uint32_t>(options.manual_timeout_ms));
+  w.U64(options.host);
 }
 
 void WritePlacement(FieldWriter& w, const Placement& placement) {
@@ -367,7 +368,7 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       if (!e.voters) payload.Fail("malformed report on the voters");
       break;
     case kFailoverOptions:
-      e.failover = FailoverOptions{payload.U32(), payload.U32()};
+      e.failover = FailoverOptions{payload.U32(), payload.U32(), payload.left() != 0 ? payload.U64() : 0};
       break;
     case kPlacement:
       e.placement = Placement{payload.U64(), payload.U64()};

@@ -26,6 +26,7 @@
 #include "cluster/failover/manual_failover.h"
 #include "cluster/failover/replica_migration.h"
 #include "cluster/failover/restart_hand_over.h"
+#include "cluster/failover/role_return.h"
 #include "cluster/failover/voter.h"
 #include "cluster/group/group.h"
 #include "cluster/membership/decisions.h"
@@ -72,6 +73,7 @@ struct Core::Impl : ClusterView {
   Voter voter{*this, lease, copy, in_sync, election, rng};
   cluster::HandOver hand_over{*this, in_sync, voter, manual};
   RestartHandOver restart_hand_over{*this, lease, in_sync};
+  RoleReturn role_return{*this};
   DiskFailover disk_failover;
   ReplicaMigration replica_migration{*this, in_sync};
   Group group{*this, electorate, in_sync};

@@ -123,6 +123,8 @@ void Core::Impl::BecomeReplicaOf(NodeView* primary) {
     CloseOpenSlots();
     copy.OnNewShard();
   }
+  const bool has_not_served = epoch_at_restart.has_value();
+  role_return.OnNewPrimary(*primary, IsPrimary(me()) && has_not_served && restart_hand_over.HasAsked(*primary));
   if (IsPrimary(me())) {
     me().flags = static_cast<uint16_t>((me().flags & ~(kPrimary | kMigrateTo)) | kReplica);
     UnassignSlotsOf(&me());
@@ -146,6 +148,7 @@ void Core::Impl::BecomeReplicaOf(NodeView* primary) {
 void Core::Impl::ReconcileReplication() {
   if (IsPrimary(me())) {
     copy.OnPromoted();
+    role_return.OnPromoted();
     if (following) {
       following.reset();
       promoted = true;

@@ -207,6 +207,7 @@ std::string Core::Impl::StateText() const {
   if (migrations.has_released() || released_before_restart) text += " released 1";
   copy.AppendVariables(text);
   voter.AppendVariables(text);
+  role_return.AppendVariables(text);
   for (const NodeView* node : nodes.all())
     if (node->volume_lost) text += " volumeLost " + node->id.str();
   if (voters().version != 0) text += " voters " + voters().Text();
@@ -266,6 +267,7 @@ std::string Core::Impl::ParseState(std::string_view text) {
           return fault(line_number, fmt::format("the value of {} is malformed", fields[i]));
         if (fields[i] == "voters") nodes.SetVoters(*listed);
         voter.ParseVariable(fields[i], fields[i + 1]);
+        role_return.ParseVariable(fields[i], fields[i + 1]);
         released_before_restart |= fields[i] == "released";
         if (NodeView* node = nodes.FindByText(fields[i + 1]); node != nullptr && fields[i] == "volumeLost")
           node->volume_lost = true;

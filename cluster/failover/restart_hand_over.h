@@ -29,6 +29,7 @@ class RestartHandOver {
 
   // After each event of a primary that loads files with a known end.
   Decisions Advance(bool may_be_clone);
+  bool HasAsked(const NodeView& replica) const { return replica.id == asked_; }
   // After the load: the replica that was asked, for as long as it may still win. It would discard all later writes.
   const NodeView* PendingReplica(Millis loaded_ms) const;
 

@@ -191,6 +191,7 @@ class ClusterShell {
   void RefreshRouting();
   // restart.cc
   void TickWhileLoading();
+  void CloseClientsThatAwaitLoad(bool only_named);
   void RequestMissingEnd(const cluster::Endpoint& primary);
   // startup.cc
   cluster::Options CoreOptions() const;

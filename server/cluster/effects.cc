@@ -174,6 +174,8 @@ void ClusterShell::Follow(const cluster::NodeId& id, const cluster::Endpoint& en
     imports_->BecomeReplica(kWhy);
     transactions_->OnDemoted();
   }
+  const bool was_loading_primary = has_read_files_end_ && followed_.empty() && services_.durability.loading();
+  if (was_loading_primary) CloseClientsThatAwaitLoad(/*only_named=*/false);
   followed_ = id;
   const bool tls = services_.config.tls_replication;
   services_.replication.Follow(endpoint.ip, tls ? endpoint.tls_port : endpoint.port, id.view());

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "cluster/saving/held_effects.h"
+#include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/files/cluster_files.h"
 #include "server/cluster/peer_request.h"
@@ -10,6 +11,7 @@
 #include "server/records/log.h"
 #include "server/replication/missing_end.h"
 #include "server/replication/replication.h"
+#include "server/rows/command_table.h"
 
 namespace tessera {
 
@@ -22,8 +24,22 @@ void ClusterShell::TickWhileLoading() {
       Tell(cluster::FilesEndFound{*offset});
   const Now& now = loop_.now();
   Tell(cluster::Tick{.wall_ahead_ms = now.unix_ms - now.mono_ms()});
+  if (has_read_files_end_ && !followed_.empty()) CloseClientsThatAwaitLoad(/*only_named=*/true);
   files_->saver().Cron();
   CarryOutReleased(held_->OnTick(loop_.now().mono_ms()));
+}
+
+// ioredis sends INFO, and then waits for the end of the load instead of following the hand-over. It asks for the slots
+// when its connection is closed. Only its newer versions send their name, but a monitor must not be closed at each
+// poll.
+void ClusterShell::CloseClientsThatAwaitLoad(bool only_named) {
+  const std::string_view info[] = {"INFO"};
+  const CommandRow* const row = services_.commands.Find(info).row;
+  for (const auto& [id, session] : services_.clients.all()) {
+    const bool is_named = session->lib_name.starts_with("ioredis") || session->lib_name.starts_with("iovalkey");
+    const bool may_wait = session->last_command == row && !session->via_proxy_port && session->link != nullptr;
+    if (may_wait && (is_named || !only_named)) session->link->CloseAfterReply();
+  }
 }
 
 // The request takes the same way as the replication link: its port, its TLS and its login.

@@ -2,12 +2,14 @@
 #include <fmt/format.h>
 
 #include "cluster/start.h"
+#include "cluster/voting/spread.h"
 #include "server/clients/clients.h"
 #include "server/cluster/bus/bus.h"
 #include "server/cluster/bus/discovery.h"
 #include "server/cluster/bus/node_address.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/files/cluster_files.h"
+#include "server/cluster/own_host.h"
 #include "server/cluster/settings/settings_shell.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
@@ -33,7 +35,8 @@ cluster::Options ClusterShell::CoreOptions() const {
   options.replica_no_failover = config.cluster_replica_no_failover == config::NoFailover::kYes || has_no_priority;
   options.no_failover_if_empty = config.cluster_replica_no_failover == config::NoFailover::kIfEmpty;
   options.failover = {.priority = static_cast<uint32_t>(config.cluster_replica_priority),
-                      .manual_timeout_ms = config.cluster_manual_failover_timeout};
+                      .manual_timeout_ms = config.cluster_manual_failover_timeout,
+                      .host = cluster::PlacementOf({}, OwnHost(config)).host};
   constexpr int64_t kDayS = 86400;  // the other nodes accept no more from gossip
   options.forget_ms = std::min(config.cluster_blacklist_ttl, kDayS) * 1000;
   options.allow_reads_when_down = config.cluster_allow_reads_when_down;

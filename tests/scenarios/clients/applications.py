@@ -17,6 +17,7 @@ from support.process import Server
 from support.proxy_port import wait_for_links
 from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
+from support.shards import Shards
 from support.wait import eventually
 
 pytestmark = pytest.mark.extended
@@ -159,6 +160,23 @@ def test_rate_limiter_flexible(options):
 def test_ioredis(options):
     server, restart = restarting(options)
     node("scripts_of_ioredis.js", [server.port], restart)
+
+
+@pytest.mark.release
+def test_ioredis_follows_the_hand_over_of_a_loading_primary(options):
+    cluster = Shards(options.server)
+    primary = cluster.third
+    replica = cluster.add_replica(primary)
+    primary.client().pipeline([("SET", f"{{a}}{index}", index) for index in range(10_000)])
+
+    def restart_slowly():
+        primary.kill()
+        primary.options["key-load-delay"] = 50_000
+        primary.launch()
+        eventually(lambda: primary.info()["role"] == "slave", 60, "the hand-over")
+
+    node("cluster_of_ioredis.js", [server.port for server in cluster.servers], restart_slowly)
+    equal((replica.call("GET", "{a}after"), primary.info("persistence")["loading"]), (b"1", "1"))
 
 
 @pytest.mark.release

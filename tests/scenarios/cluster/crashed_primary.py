@@ -1,6 +1,7 @@
 """A primary crashes and is restarted at once. Its load never ends by itself here, so only a hand-over can bring the writes back."""
 
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -114,6 +115,40 @@ def test_the_replica_gets_the_writes_that_only_the_files_have(options, kind):
     wait_until_in_sync(servers)
     assert [server.call("DEBUG", "DIGEST") for server in servers] == [digest] * len(servers)
     assert successor.info("stats")["sync_full"] == "0"
+
+
+def test_a_client_that_awaits_the_load_is_closed_at_the_hand_over(options):
+    primary, replica = filled(SHARDS["cluster"](options.server))
+    replica.stop()
+    restart_slowly(primary)
+    waiting, other = (eventually(primary.client) for _ in range(2))
+    assert b"loading:1" in waiting.ok("INFO") and other.ok("CLUSTER", "MYID")
+    replica.cont()
+    with pytest.raises(ConnectionError):
+        waiting.read()
+    assert other("GET", "a").startswith(b"MOVED") and is_loading(primary)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("case", ["other host", "second crash", "same host"])
+def test_the_role_returns_from_another_host(options, case):
+    primary, replica = servers = filled(SHARDS["cluster"](options.server))
+    if case != "same host":
+        replica.call("CONFIG", "SET", "availability-host", "other")
+    restart_slowly(primary)
+    successor_among([replica])
+    eventually(lambda: accepts_write(replica), ignore=NOT_READY)
+    if case == "second crash":
+        eventually(lambda: "roleReturnsFrom" in Path(primary.path("nodes.conf")).read_text())
+        restart_slowly(primary)
+    finish_load(primary)
+    if case == "same host":
+        wait_until_in_sync(servers)
+        assert not is_primary(primary) and "roleReturnsFrom" not in Path(primary.path("nodes.conf")).read_text()
+    else:
+        successor_among([primary])
+        wait_until_in_sync(servers)
+    assert [server.call("DBSIZE") for server in servers] == [KEYS + 1] * 2
 
 
 @pytest.mark.extended
