@@ -228,11 +228,6 @@ void AppendOnlyFile::TakeLock() {
 // ---- the turn
 
 void AppendOnlyFile::OnStream(std::string_view bytes, int64_t offset) {
-  const bool may_hold = is_shared() && !config_.has_bus() && !stream_.following();
-  if (may_hold || !removals_.empty()) [[unlikely]] {
-    if (may_hold && removals_.Hold(bytes, stats_)) return;
-    feed_.Add(removals_.Release(stats_));
-  }
   LogTime();
   positions_.BeforeStreamCommands(bytes, offset);
   feed_.Add(bytes);
@@ -317,7 +312,6 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
     looked_ms_ = now_ms;
     feed_.WantChecksum();
   }
-  if (!is_shared() && removals_.empty()) removals_.Release(stats_);  // so that it counts from here
   if (const uint64_t before = feed_.file_bytes(); feed_.NoticeOtherWriter())
     sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed());
   if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
@@ -490,7 +484,6 @@ void AppendOnlyFile::OnRewriteFiles(RewriteFiles files, bool is_wanted) {
 // The snapshot for the base must begin right after this.
 void AppendOnlyFile::BeginRewrite(std::optional<persistence::AofIncrement> increment) {
   step_ = RewriteStep::kWritingBase;
-  if (attached_) feed_.Add(removals_.Release(stats_));
   if (config_.appendonly) ContinueIn(std::move(increment));
   rewritten_up_to_ = feed_.fed();
   rewritten_stream_offset_ = stream_.offset();
@@ -673,7 +666,6 @@ void AppendOnlyFile::GiveUpRewrite() {
 
 void AppendOnlyFile::Attach(persistence::AofIncrement increment) {
   attached_ = true;
-  removals_.Release(stats_);
   feed_.Open(std::move(increment));
   stream_.AddSink(*this);
 }

@@ -20,7 +20,6 @@
 #include "server/durability/aof_feed.h"
 #include "server/durability/aof_sharing.h"
 #include "server/durability/background_save.h"
-#include "server/durability/held_removals.h"
 #include "server/durability/position_recorder.h"
 #include "server/execution/stream.h"
 
@@ -214,7 +213,6 @@ class AppendOnlyFile final : private StreamSink {
   PositionRecorder positions_{[this](std::string_view line) { feed_.Add(line); }, stream_, server_state_,
                               [this] { return config_.has_bus(); }};
   AofSharing sharing_;
-  HeldRemovals removals_;
   ByteCounter since_yield_;
   bool is_testing_lock_ = false, may_join_ = false;
   int written_db_ = -1;  // of the stream, at the end of what the feed has written

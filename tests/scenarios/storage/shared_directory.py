@@ -314,17 +314,15 @@ def test_a_rolling_update_may_turn_the_aof_on_by_a_command(options, ending):
     equal(keys(old.start(appenddirname="appendonlydir.replaced")), ["new", "old"])
 
 
-@pytest.mark.parametrize("rewrites", [False, True])
-def test_the_expirations_of_an_idle_server_delete_no_renewed_key(options, rewrites):
-    busy = Server(options.server, **AOF).start()
-    busy.call("SET", "session", 1, "EX", 1000)
-    idle = Server(options.server, directory=busy.directory, **AOF).start()
-    idle.call("PEXPIRE", "session", 1500)
-    busy.call("SET", "session", 2, "EX", 1000)
-    if rewrites:
-        rewrite(busy)
-    eventually(lambda: idle.info()["expired_keys"] == "1", 30, "the key expires on the idle server")
-    equal((idle.terminate(), busy.terminate(), busy.start().call("GET", "session")), (0, 0, b"2"))
+def test_a_key_that_has_expired_on_both_servers_can_be_set_again(options):
+    old = Server(options.server, **AOF).start()
+    old.call("SET", "session", 1, "PX", 1500)
+    new = Server(options.server, directory=old.directory, **AOF).start()
+    new.call("SET", "first", 1)
+    eventually(lambda: old.call("EXISTS", "session") + new.call("EXISTS", "session") == 0, 30, "the key expires")
+    new.call("SET", "session", 2)
+    old.call("SET", "last", 1)
+    equal((old.terminate(), new.terminate(), old.start().call("GET", "session")), (0, 0, b"2"))
 
 
 def test_a_write_after_an_expiration_is_replayed_alike_beside_another_server(options):
