@@ -283,7 +283,6 @@ void Node::Shell::WireClusterOptions(config::Options& options) {
                      "cluster-require-full-coverage",
                      "cluster-replica-no-failover",
                      "cluster-replica-priority",
-                     "replica-priority",
                      "cluster-manual-failover-timeout",
                      "cluster-blacklist-ttl",
                      "cluster-allow-reads-when-down",

@@ -73,7 +73,7 @@ struct Core::Impl : ClusterView {
   Voter voter{*this, lease, copy, in_sync, election, rng};
   cluster::HandOver hand_over{*this, in_sync, voter, manual};
   RestartHandOver restart_hand_over{*this, lease, in_sync};
-  RoleReturn role_return{*this};
+  RoleReturn role_return{*this, manual};
   DiskFailover disk_failover;
   ReplicaMigration replica_migration{*this, in_sync};
   Group group{*this, electorate, in_sync};

@@ -67,7 +67,7 @@ void Core::Impl::OnTick() {
     Apply(copy.RequestPrimaryOffset());
     failover_check_wanted = true;
     if (!LoadsFiles()) Apply(replica_migration.OnTick());
-    if (!manual.under_way()) Apply(role_return.OnTick());
+    Apply(role_return.OnTick());
   }
   if (!state_ok) state_check_wanted = true;
 }

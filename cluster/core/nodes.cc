@@ -191,6 +191,7 @@ void Core::Impl::AssignSlot(Slot slot, NodeView* node) {
   }
   UnassignSlot(slot);
   owner[slot] = node;
+  role_return.OnSlotAssigned();
   const bool to_our_primary = nodes.has_me() && node->id == me().primary;
   if (node->is(kMyself) || to_our_primary) emptied.reset(slot);
   if (to_our_primary) importing_from.Close(slot);

@@ -167,12 +167,8 @@ void Core::Impl::LearnHeader(Received& r) {
 
 void Core::Impl::LearnOwnAddress(const Received& r) {
   const bool is_from_other_machine = r.sender != nullptr && r.event.peer_ip != r.event.local_ip;
-  const bool settles_provisional = !saved_ip.empty() && is_from_other_machine;
-  if (settles_provisional) {
-    saved_ip.clear();
-    WantSave();
-  }
-  const bool unknown = me().endpoint.ip.empty() || (own_address_guessed && r.sender) || settles_provisional;
+  if (!saved_ip.empty() && is_from_other_machine) OnOwnAddress({r.event.local_ip});
+  const bool unknown = me().endpoint.ip.empty() || (own_address_guessed && r.sender);
   if (!options.announced.ip.empty() || (!unknown && r.header.type != MessageType::kMeet)) return;
   if (r.event.local_ip.empty()) return;
   own_address_guessed = false;

@@ -5,6 +5,8 @@ namespace {
 
 // Each attempt pauses the writes.
 constexpr int kRoleReturnAttemptsMax = 3;
+// redis-cli stops a reshard if any primary of its plan becomes a replica. Between two slots, none is open.
+constexpr Millis kRoleReturnQuietMs = 5000;
 
 }  // namespace
 
@@ -31,9 +33,11 @@ bool RoleReturn::HasCaughtUpWith(const NodeView& successor) const {
 Decisions RoleReturn::OnTick() {
   const NodeView* successor = view_.nodes.PrimaryOf(view_.me());
   if (successor == nullptr || successor->id != successor_ || view_.now < next_attempt_ms_) return {};
-  const bool is_fit = !view_.replication.disk_fails && !view_.options.replica_no_failover;
-  const bool is_calm = view_.state_ok && IsReachable(*successor) && !view_.HasOpenSlots();
-  if (!is_fit || !is_calm || !HasCaughtUpWith(*successor)) return {};
+  const bool may_begin =
+      !manual_.under_way() && !manual_.CheckStart(FailoverMode::kPlain) && !view_.options.replica_no_failover;
+  const bool slots_move = view_.HasOpenSlots() || view_.now - slot_assigned_ms_ < kRoleReturnQuietMs;
+  const bool is_calm = view_.state_ok && IsReachable(*successor) && !slots_move;
+  if (!may_begin || !is_calm || !HasCaughtUpWith(*successor)) return {};
   next_attempt_ms_ = view_.now + view_.options.node_timeout_ms;
   if (++attempts_ == kRoleReturnAttemptsMax) successor_ = {};
   return {

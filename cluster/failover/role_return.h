@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "cluster/failover/manual_failover.h"
 #include "cluster/membership/decisions.h"
 #include "cluster/membership/view.h"
 
@@ -15,12 +16,13 @@ namespace tessera::cluster {
 
 class RoleReturn {
  public:
-  explicit RoleReturn(const ClusterView& view) : view_(view) {}
+  RoleReturn(const ClusterView& view, const ManualFailover& manual) : view_(view), manual_(manual) {}
 
   // This node becomes a replica of `primary`. `has_asked_it`: to take over during the load.
   void OnNewPrimary(const NodeView& primary, bool has_asked_it);
   void OnPromoted() { successor_ = {}; }
-  // At each tick of a replica without a manual failover.
+  void OnSlotAssigned() { slot_assigned_ms_ = view_.now; }
+  // At each tick of a replica.
   Decisions OnTick();
 
   // nodes.conf
@@ -32,9 +34,10 @@ class RoleReturn {
   bool HasCaughtUpWith(const NodeView& successor) const;
 
   const ClusterView& view_;
+  const ManualFailover& manual_;
   NodeId successor_;  // empty unless the role is to return from it
   int attempts_ = 0;
-  Millis next_attempt_ms_ = 0;
+  Millis next_attempt_ms_ = 0, slot_assigned_ms_ = 0;
 };
 
 }  // namespace tessera::cluster

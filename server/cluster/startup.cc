@@ -30,9 +30,7 @@ cluster::Options ClusterShell::CoreOptions() const {
   options.min_replicas_to_write = static_cast<int>(config.min_replicas_to_write);
   options.allow_replica_migration = config.cluster_allow_replica_migration;
   options.require_full_coverage = config.cluster_require_full_coverage;
-  // A group stands in for Sentinel, which never promotes such a replica.
-  const bool has_no_priority = config.in_group() && config.replica_priority == 0;
-  options.replica_no_failover = config.cluster_replica_no_failover == config::NoFailover::kYes || has_no_priority;
+  options.replica_no_failover = config.cluster_replica_no_failover == config::NoFailover::kYes;
   options.no_failover_if_empty = config.cluster_replica_no_failover == config::NoFailover::kIfEmpty;
   options.failover = {.priority = static_cast<uint32_t>(config.cluster_replica_priority),
                       .manual_timeout_ms = config.cluster_manual_failover_timeout,

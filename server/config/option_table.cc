@@ -550,8 +550,8 @@ constexpr Option kOptions[] = {
         .IgnoredBecause("such a replica always keeps its copy in memory current, and elections avoid it"),
     Int<&Config::replica_priority>("replica-priority", "100", 0, kIntMax, 0, "slave-priority")
         .With(kNodeLocal)
-        .Described("Reported in INFO for Sentinel, which prefers lower values and never promotes 0. A failover group "
-                   "never promotes 0 either. A cluster ignores it."),
+        .Described("Reported in INFO for Sentinel, which prefers lower values and never promotes 0. Cluster elections "
+                   "ignore it."),
     String<&Config::replica_announce_ip>("replica-announce-ip", "", kEmptyIsUnset, "slave-announce-ip")
         .With(kNodeLocal)
         .Described("Address that this replica reports to its primary."),

@@ -354,10 +354,11 @@ Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
     const Route route = services_.cluster->RouteOf(session, row, argv);
     return route.is_local() ? Error() : ReplyFor(services_.cluster->core(), route, session);
   }
-  if (services_.group != nullptr && MayReadData(row))
+  if (services_.group != nullptr && MayReadData(row)) {
     if (std::string refusal = services_.group->ReadRefusal(); !refusal.empty()) return refusal;
-  if (services_.group != nullptr && row.has(kReadOnly) && !row.keys.empty() && services_.bus->LacksPrimaryData())
-    return "MASTERDOWN This replica has not received its primary's data yet";
+    if (!row.keys.empty() && services_.bus->LacksPrimaryData())
+      return "MASTERDOWN This replica has not received its primary's data yet";
+  }
   const Replication& replication = services_.replication;
   if (!session.follows || !replication.is_replica()) return {};
   return IsForPrimary(services_, session, row, argv) ? RedirectToPrimary(replication) : Error();

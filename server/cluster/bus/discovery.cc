@@ -47,7 +47,6 @@ void Discovery::CheckOwnAddress(const std::string& old) {
   const bool guessed = own.size() > 1 && unlike(own[0]) == unlike(own[1]);
   // Without a route, the machine may have only a container bridge so far.
   const bool provisional = anywhere && routed.empty();
-  if (provisional) usual_addresses_ = own;
   deliver_(cluster::OwnAddress{own.front(), guessed, provisional});
   // With several interfaces, the announced name decides.
   if (!guessed || config_.cluster_announce_hostname.empty()) return;
@@ -59,18 +58,11 @@ void Discovery::CheckOwnAddress(const std::string& old) {
                     });
 }
 
-void Discovery::ReplaceProvisionalAddress(const std::string& awaited) {
-  if (const std::string routed = SourceAddressFor(awaited); !routed.empty())
-    return deliver_(cluster::OwnAddress{routed});
-  const std::vector<std::string> earlier = std::exchange(usual_addresses_, InterfaceAddresses());
-  for (const std::string& ip : usual_addresses_)
-    if (IsV6(ip) == IsV6(awaited) && !std::ranges::contains(earlier, ip))
-      return deliver_(cluster::OwnAddress{.ip = ip, .provisional = true});
-}
-
 void Discovery::FollowOwnAddress(const cluster::Core& core) {
   const std::string old = cluster::AddressToCheck(core);
-  if (!old.empty() && !core.AwaitedAddress().empty()) return ReplaceProvisionalAddress(core.AwaitedAddress());
+  if (!old.empty() && !core.AwaitedAddress().empty())
+    if (const std::string routed = SourceAddressFor(core.AwaitedAddress()); !routed.empty())
+      return deliver_(cluster::OwnAddress{routed});
   const auto shares_address = [&](const cluster::NodeView* node) {
     return node != &core.me() && node->endpoint.ip == old;
   };

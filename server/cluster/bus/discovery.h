@@ -21,14 +21,12 @@ class Discovery {
   // Delivers OwnAddress if `old` no longer belongs to this machine. Does nothing if `old` is empty.
   void CheckOwnAddress(const std::string& old);
   // Call it every second. Delivers OwnAddress if all nodes are on this machine, and a new address has replaced theirs.
-  // It also replaces a provisional address when the machine gets another one.
+  // It also replaces a provisional address when the machine gets a route to the earlier one.
   void FollowOwnAddress(const cluster::Core& core);
   // Delivers SeedsResolved for each name that has addresses.
   void ResolveSeeds();
 
  private:
-  void ReplaceProvisionalAddress(const std::string& awaited);
-
   const config::Config& config_;
   const std::function<void(const cluster::Event&)> deliver_;
   Resolver resolver_;

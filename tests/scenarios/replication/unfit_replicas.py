@@ -1,12 +1,8 @@
-"""Replicas in a cluster or a group that must not serve reads, or must not be promoted."""
+"""Replicas in a cluster or a group that must not serve reads, because they have never had their primary's data."""
 
-import re
-
-import pytest
-
-from support.cluster import fast_failure_detection, node_id, nodes_seen_by
+from support.cluster import node_id, nodes_seen_by
 from support.group import Group
-from support.one_shard import group_shard, is_primary, primary_of, wait_until_in_sync
+from support.one_shard import primary_of
 from support.resp import ReplyError
 from support.scenario import contains, equal
 from support.shards import Shards, cut_replication, restore_replication
@@ -41,21 +37,7 @@ def test_a_new_replica_of_a_group_refuses_reads_until_it_has_the_data(options):
     eventually(lambda: primary.call("SET", "k", "value"), 60, ignore=(OSError, ReplyError))
     replica = next(node for node in group.nodes if node is not primary)
     contains(replica.client()("GET", "k"), b"MASTERDOWN")
+    contains(replica.client()("EVAL", "return redis.call('GET', KEYS[1])", 1, "k"), b"MASTERDOWN")
     equal((replica.call("PING"), replica.call("DBSIZE")), (b"PONG", 0))
     restore_replication(replica)
     eventually(lambda: replica.client()("GET", "k") == b"value", 30, "the replica has the key")
-
-
-@pytest.mark.extended
-def test_a_group_does_not_promote_a_replica_with_priority_0(options):
-    nodes = group_shard(options.server)
-    primary = primary_of(nodes)
-    ids = dict(re.findall(r"port=(\d+),.*,id=(\w+)", primary.call("INFO", "cluster").decode()))
-    # With equal data, the lower ID would win.
-    unwanted, wanted = sorted((node for node in nodes if node is not primary), key=lambda node: ids[str(node.port)])
-    unwanted.call("CONFIG", "SET", "replica-priority", 0)
-    wait_until_in_sync(nodes)
-    with fast_failure_detection(nodes):
-        primary.kill()
-        eventually(lambda: is_primary(wanted), 60, "the other replica is elected")
-    equal(unwanted.info("server")["config_warnings"], "")
