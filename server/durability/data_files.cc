@@ -199,9 +199,10 @@ std::optional<DataFiles::State> DataFiles::Look(bool waits) {
                .is_own_rdb = IsOwn(rdb)};
 }
 
-void DataFiles::BeginSnapshot(bool replaces_aof) {
+void DataFiles::BeginSnapshot(bool replaces_aof, bool is_received) {
   const std::scoped_lock lock(mutex_);
   snapshot_replaces_aof_ = replaces_aof;
+  is_snapshot_received_ = is_received;
 }
 
 void DataFiles::NoteSentSnapshot(std::string id) {
@@ -209,6 +210,12 @@ void DataFiles::NoteSentSnapshot(std::string id) {
   if (PresentRdb().exists() && present_rdb_.id == record_.sent_rdb) record_.rdbs = {present_rdb_};
   record_.sent_rdb = std::move(id);
   WriteRecord();
+}
+
+// A received snapshot gets its name after its load and its sync. A primary in the same directory may save meanwhile.
+bool DataFiles::IsOvertaken(const DataFile& snapshot) {
+  const bool has_other_rdb = PresentRdb().exists() && !IsOwn(present_rdb_) && present_rdb_.id != snapshot.id;
+  return is_snapshot_received_ && has_other_rdb && present_rdb_.changed_ns >= snapshot.stamp.modified_ns;
 }
 
 void DataFiles::KeepUnreadRdb() {
@@ -228,7 +235,9 @@ void DataFiles::KeepUnreadRdb() {
 
 persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   record_file_.TryLock();
-  KeepUnreadRdb();
+  const DataFile snapshot = IdentifyRdb(from);
+  if (!IsOvertaken(snapshot)) KeepUnreadRdb();  // which takes time
+  if (IsOvertaken(snapshot)) return persistence::Status::Invalid("another server has saved that file since");
   if (may_have_crash_log_) ReserveBeyondEnd(volume_, from);
   const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);

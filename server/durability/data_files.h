@@ -59,8 +59,8 @@ class DataFiles final : public persistence::FileSystem {
   // It records changes that leave the file this server's own. Without `waits`, there is no result while another thread
   // is in this object.
   std::optional<State> Look(bool waits);
-  // A snapshot for dbfilename begins. `replaces_aof`: no AOF is being written.
-  void BeginSnapshot(bool replaces_aof);
+  // A snapshot for dbfilename begins. `replaces_aof`: no AOF is being written. `is_received`: from the primary.
+  void BeginSnapshot(bool replaces_aof, bool is_received = false);
   void NoteSentSnapshot(std::string id);
 
   // ---- the AOF
@@ -105,6 +105,7 @@ class DataFiles final : public persistence::FileSystem {
     int64_t changed_ns = 0;
   };
   AofFiles IdentifyAof();
+  bool IsOvertaken(const DataFile& snapshot);
   void KeepUnreadRdb();
   persistence::Status ReplaceRdb(const std::string& from);
   void WriteRecord();
@@ -125,7 +126,7 @@ class DataFiles final : public persistence::FileSystem {
   bool has_written_aof_ = false, appends_ = false;
   bool has_yielded_as_replica_ = false;
   bool has_new_base_ = false;  // which the next manifest puts in force
-  bool snapshot_replaces_aof_ = false;
+  bool snapshot_replaces_aof_ = false, is_snapshot_received_ = false;
 };
 
 }  // namespace tessera

@@ -518,7 +518,7 @@ void Durability::KeepReceivedRdb(std::unique_ptr<persistence::File> rdb, std::st
   const auto status = std::make_shared<persistence::Status>();
   const auto keep = [status, file = std::make_shared<std::unique_ptr<persistence::File>>(std::move(rdb)),
                      &files = files_, from = std::move(path), to = config_.dbfilename] {
-    files.BeginSnapshot(/*replaces_aof=*/true);
+    files.BeginSnapshot(/*replaces_aof=*/true, /*is_received=*/true);
     *status = (*file)->Sync();
     file->reset();  // some network file systems cannot rename an open file
     if (status->ok()) *status = files.Rename(from, to);

@@ -16,6 +16,7 @@ from support.network_share import network_share
 from support.ports import free_port
 from support.process import Server, at_end, run, temporary_directory
 from support.scenario import contains, equal
+from support.slow_disk import HUNG, SlowDisks
 from support.volume import Volume
 from support.wait import eventually
 
@@ -483,6 +484,21 @@ def test_a_replica_in_the_directory_of_its_primary_doubles_no_write(options, fil
         equal(primary.terminate(), 0)
         primary.start()
     equal((replica.terminate(), primary.terminate(), primary.start().call("GET", "count")), (0, 0, b"3"))
+
+
+@pytest.mark.parametrize("files", [SNAPSHOTS, {"save": None}], ids=["snapshots", "defaults"])
+def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_primary(options, files):
+    disks = SlowDisks()
+    primary = Server(options.server, repl_diskless_sync_delay=0, **files).start()
+    replica = Server(options.server, directory=primary.directory, prefix=disks.prefix, **files).start()
+    disks.slow_down(replica, sync_s=HUNG)
+    replica.call("REPLICAOF", primary.host, primary.port)
+    eventually(lambda: replica.info()["master_link_status"] == "up", 30, "the replica has its copy")
+    primary.call("SET", "late", 1)
+    equal(primary.terminate(), 0)
+    disks.heal(replica)
+    eventually(lambda: not glob.glob(primary.path("temp-*")), 30, "the replica is done with the received file")
+    equal(keys(primary.start()), ["late"])
 
 
 def test_a_replica_in_the_directory_of_its_primary_leaves_no_copies(options):
