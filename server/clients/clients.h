@@ -16,6 +16,7 @@ namespace tessera {
 class Clients {
  public:
   uint64_t NextId() { return ++last_id_; }
+  uint64_t last_id() const { return last_id_; }
   void Add(Session& session) {
     sessions_.emplace(session.id, &session);
     forwarded_ += session.is_forwarded();

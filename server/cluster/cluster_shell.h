@@ -191,7 +191,7 @@ class ClusterShell {
   void RefreshRouting();
   // restart.cc
   void TickWhileLoading();
-  void CloseClientsThatAwaitLoad(bool only_named);
+  void CloseClientsThatAwaitLoad();
   void RequestMissingEnd(const cluster::Endpoint& primary);
   // startup.cc
   cluster::Options CoreOptions() const;
@@ -209,6 +209,7 @@ class ClusterShell {
   std::unique_ptr<PeerCall> take_over_request_;
   std::unique_ptr<EventLoop::Timer> early_tick_;
   bool has_read_files_end_ = false;
+  uint64_t first_client_after_hand_over_ = 0;  // its ID; 0 unless this node has handed over during its load
   std::unique_ptr<PeerCall> missing_end_request_;
   std::string missing_end_failure_;  // as last logged
 

@@ -175,7 +175,7 @@ void ClusterShell::Follow(const cluster::NodeId& id, const cluster::Endpoint& en
     transactions_->OnDemoted();
   }
   const bool was_loading_primary = has_read_files_end_ && followed_.empty() && services_.durability.loading();
-  if (was_loading_primary) CloseClientsThatAwaitLoad(/*only_named=*/false);
+  if (was_loading_primary) first_client_after_hand_over_ = services_.clients.last_id() + 1;
   followed_ = id;
   const bool tls = services_.config.tls_replication;
   services_.replication.Follow(endpoint.ip, tls ? endpoint.tls_port : endpoint.port, id.view());

@@ -24,7 +24,7 @@ void ClusterShell::TickWhileLoading() {
       Tell(cluster::FilesEndFound{*offset});
   const Now& now = loop_.now();
   Tell(cluster::Tick{.wall_ahead_ms = now.unix_ms - now.mono_ms()});
-  if (has_read_files_end_ && !followed_.empty()) CloseClientsThatAwaitLoad(/*only_named=*/true);
+  if (first_client_after_hand_over_ != 0) CloseClientsThatAwaitLoad();
   files_->saver().Cron();
   CarryOutReleased(held_->OnTick(loop_.now().mono_ms()));
 }
@@ -32,13 +32,14 @@ void ClusterShell::TickWhileLoading() {
 // ioredis sends INFO, and then waits for the end of the load instead of following the hand-over. It asks for the slots
 // when its connection is closed. Only its newer versions send their name, but a monitor must not be closed at each
 // poll.
-void ClusterShell::CloseClientsThatAwaitLoad(bool only_named) {
+void ClusterShell::CloseClientsThatAwaitLoad() {
   const std::string_view info[] = {"INFO"};
   const CommandRow* const row = services_.commands.Find(info).row;
   for (const auto& [id, session] : services_.clients.all()) {
     const bool is_named = session->lib_name.starts_with("ioredis") || session->lib_name.starts_with("iovalkey");
-    const bool may_wait = session->last_command == row && !session->via_proxy_port && session->link != nullptr;
-    if (may_wait && (is_named || !only_named)) session->link->CloseAfterReply();
+    const bool has_reply = session->last_command == row && !session->is_blocked() && session->network_out != 0;
+    const bool may_wait = has_reply && !session->via_proxy_port && session->link != nullptr;
+    if (may_wait && (is_named || id < first_client_after_hand_over_)) session->link->CloseAfterReply();
   }
 }
 

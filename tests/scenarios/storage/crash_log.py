@@ -420,6 +420,7 @@ def test_a_replica_continues_after_a_crash_and_so_does_its_primary(options, load
         equal(crash(victim).call("GET", "count"), b"%d" % count)
         eventually(lambda: primary.info("replication")["connected_slaves"] == "1", 30, "the replica connects")
         follows(replica)
+        until_on(replica)  # a full synchronisation pauses the log
         if count == 2:
             equal(primary.info("stats")["sync_full"], "1")
     equal(replica.call("GET", "count"), b"4")
