@@ -213,9 +213,11 @@ void DataFiles::NoteSentSnapshot(std::string id) {
 }
 
 // A received snapshot gets its name after its load and its sync. A primary in the same directory may save meanwhile.
-bool DataFiles::IsOvertaken(const DataFile& snapshot) {
+bool DataFiles::HasOtherRdbSince(const DataFile& snapshot) {
   const bool has_other_rdb = PresentRdb().exists() && !IsOwn(present_rdb_) && present_rdb_.id != snapshot.id;
-  return is_snapshot_received_ && has_other_rdb && present_rdb_.changed_ns >= snapshot.stamp.modified_ns;
+  // A copy can bring any time of modification, and a new link or owner moves the time of the last change.
+  const int64_t written_ns = std::min(present_rdb_.stamp.modified_ns, present_rdb_.changed_ns);
+  return has_other_rdb && written_ns >= snapshot.stamp.modified_ns;
 }
 
 void DataFiles::KeepUnreadRdb() {
@@ -235,9 +237,11 @@ void DataFiles::KeepUnreadRdb() {
 
 persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   record_file_.TryLock();
-  const DataFile snapshot = IdentifyRdb(from);
-  if (!IsOvertaken(snapshot)) KeepUnreadRdb();  // which takes time
-  if (IsOvertaken(snapshot)) return persistence::Status::Invalid("another server has saved that file since");
+  const bool is_overtaken = is_snapshot_received_ && HasOtherRdbSince(IdentifyRdb(from));
+  const std::string replaced_id = PresentRdb().id;
+  if (!is_overtaken) KeepUnreadRdb();  // a copy takes time
+  if (is_overtaken || (is_snapshot_received_ && PresentRdb().exists() && present_rdb_.id != replaced_id))
+    return persistence::Status::Invalid("another server has saved that file since");
   if (may_have_crash_log_) ReserveBeyondEnd(volume_, from);
   const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);

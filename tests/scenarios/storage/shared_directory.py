@@ -501,6 +501,21 @@ def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_prima
     equal(keys(primary.start()), ["late"])
 
 
+def test_a_received_snapshot_replaces_the_earlier_save_of_another_server(options):
+    primary = Server(options.server, repl_diskless_sync_delay=0).start()
+    primary.call("SET", "new", 1)
+    old = Server(options.server, **SNAPSHOTS).start()
+    new = Server(options.server, directory=old.directory, **SNAPSHOTS).start()
+    old.call("SET", "old", 1)
+    equal(old.terminate(), 0)
+    os.utime(old.path("dump.rdb"), (1, 1))  # a volume's clock may not have moved by the time of the transfer
+    new.call("REPLICAOF", primary.host, primary.port)
+    eventually(lambda: new.info()["master_link_status"] == "up", 30, "the replica has its copy")
+    eventually(lambda: not glob.glob(new.path("temp-*")), 30, "the replica is done with the received file")
+    new.kill()
+    equal(keys(new.start()), ["new"])
+
+
 def test_a_replica_in_the_directory_of_its_primary_leaves_no_copies(options):
     primary = Server(options.server, repl_diskless_sync_delay=0, **AOF, **SNAPSHOTS)
     replica = Server(options.server, directory=primary.directory, replicaof=[primary.host, primary.port], **AOF, **SNAPSHOTS)
