@@ -47,6 +47,8 @@ class Gatekeeper {
   virtual Error WriteRefusal(const Write& write) const = 0;
   // A replica that has lost its primary, and is not to answer then.
   virtual bool IsStale() const = 0;
+  // For a read on a group's replica that has never had its primary's data.
+  virtual Error RefusalWithoutCopy(const CommandRow& row) const = 0;
   // Evicts keys if necessary. Returns true if the memory is still full.
   virtual bool IsFull() = 0;
   // Only in a cluster.

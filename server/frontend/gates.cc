@@ -354,14 +354,18 @@ Error Gates::Redirection(Session& session, const CommandRow& row, Argv argv) {
     const Route route = services_.cluster->RouteOf(session, row, argv);
     return route.is_local() ? Error() : ReplyFor(services_.cluster->core(), route, session);
   }
-  if (services_.group != nullptr && MayReadData(row)) {
+  if (services_.group != nullptr && MayReadData(row))
     if (std::string refusal = services_.group->ReadRefusal(); !refusal.empty()) return refusal;
-    if (!row.keys.empty() && services_.bus->LacksPrimaryData())
-      return "MASTERDOWN This replica has not received its primary's data yet";
-  }
   const Replication& replication = services_.replication;
-  if (!session.follows || !replication.is_replica()) return {};
-  return IsForPrimary(services_, session, row, argv) ? RedirectToPrimary(replication) : Error();
+  if (session.follows && replication.is_replica() && IsForPrimary(services_, session, row, argv))
+    return RedirectToPrimary(replication);
+  return services_.group != nullptr ? RefusalWithoutCopy(row) : Error();
+}
+
+Error Gates::RefusalWithoutCopy(const CommandRow& row) const {
+  const bool reads_keys = row.has(kReadOnly) && !row.keys.empty();
+  if (services_.group == nullptr || !reads_keys || !services_.bus->LacksPrimaryData()) return {};
+  return "MASTERDOWN This replica has not received its primary's data yet";
 }
 
 // There is no primary to redirect to until FAILOVER has ended its pause.

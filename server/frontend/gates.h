@@ -29,6 +29,7 @@ class Gates final : public Gatekeeper {
   Error Refusal(Session& session, const CommandRow& row, Argv argv) override;
   Error WriteRefusal(const Write& write) const override;
   bool IsStale() const override;
+  Error RefusalWithoutCopy(const CommandRow& row) const override;
   bool IsFull() override;
   Route RouteOf(Session& session, const CommandRow& row, Argv argv) override;
   bool HasAllKeys() const override;

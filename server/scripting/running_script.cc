@@ -256,6 +256,8 @@ std::string RunningScript::Refusal(const CommandRow& row, std::span<const std::s
   Gatekeeper& gates = services_.dispatcher.gates();
   if (!row.has(kStale) && trial_ == nullptr && gates.IsStale())
     return "ERR Can not execute the command on a stale replica";
+  if (trial_ == nullptr && caller_->kind == SessionKind::kNormal)
+    if (const Error refusal = gates.RefusalWithoutCopy(row)) return refusal.text();
   // Commands such as PUBLISH write nothing, but they are propagated to replicas.
   if (read_only_ && row.has(kWrite | kMayReplicate))
     return "ERR Write commands are not allowed from read-only scripts.";

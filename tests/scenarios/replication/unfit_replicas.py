@@ -38,6 +38,7 @@ def test_a_new_replica_of_a_group_refuses_reads_until_it_has_the_data(options):
     replica = next(node for node in group.nodes if node is not primary)
     contains(replica.client()("GET", "k"), b"MASTERDOWN")
     contains(replica.client()("EVAL", "return redis.call('GET', KEYS[1])", 1, "k"), b"MASTERDOWN")
-    equal((replica.call("PING"), replica.call("DBSIZE")), (b"PONG", 0))
+    equal((replica.call("EVAL", "return 1", 0), replica.call("DBSIZE")), (1, 0))
+    contains(replica.client().pipeline([("CLIENT", "CAPA", "redirect"), ("GET", "k")])[1], b"REDIRECT")
     restore_replication(replica)
     eventually(lambda: replica.client()("GET", "k") == b"value", 30, "the replica has the key")
