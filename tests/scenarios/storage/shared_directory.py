@@ -189,8 +189,10 @@ def keep_locks(dead_server):
         fcntl.flock(descriptor, fcntl.LOCK_EX)
 
 
-def until_it_has_joined(server):
-    eventually(lambda: "has another server's data" in server.log(), 30, "the server appends to the other one's AOF")
+def until_it_has_joined(*servers):
+    eventually(
+        lambda: any("has another server's data" in server.log() for server in servers), 30, "a server appends to the other one's AOF"
+    )
 
 
 @pytest.mark.parametrize("ending", [Server.terminate, Server.kill])
@@ -290,7 +292,8 @@ def test_a_second_server_that_turns_the_aof_on_costs_the_first_no_write(options,
     if not first_is_idle:
         first.call("SET", "unread", 1)
     second.call("CONFIG", "SET", "appendonly", "yes")
-    until_it_has_joined(first if first_is_idle else second)
+    # An idle server may still append a checksum, and then keeps its AOF.
+    until_it_has_joined(*[first] * first_is_idle, second)
     if not first_is_idle:
         contains(str(second.client()("BGREWRITEAOF")), "Can't execute an AOF background rewriting")
     for server, key in ((first, "a"), (second, "b")):
