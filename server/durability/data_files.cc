@@ -15,6 +15,7 @@
 #include "persistence/rdb/rdb_id.h"
 #include "server/durability/append_only_file.h"
 #include "server/durability/aside_files.h"
+#include "server/durability/files_end.h"
 #include "server/durability/left_files.h"
 #include "server/durability/node_file_names.h"
 #include "server/durability/old_takeover.h"
@@ -213,11 +214,15 @@ void DataFiles::NoteSentSnapshot(std::string id) {
 }
 
 // A received snapshot gets its name after its load and its sync. A primary in the same directory may save meanwhile.
-bool DataFiles::HasOtherRdbSince(const DataFile& snapshot) {
-  const bool has_other_rdb = PresentRdb().exists() && !IsOwn(present_rdb_) && present_rdb_.id != snapshot.id;
-  // A copy can bring any time of modification, and a new link or owner moves the time of the last change.
-  const int64_t written_ns = std::min(present_rdb_.stamp.modified_ns, present_rdb_.changed_ns);
-  return has_other_rdb && written_ns >= snapshot.stamp.modified_ns;
+bool DataFiles::HasLaterRdbThan(const std::string& snapshot) {
+  if (!is_snapshot_received_ || !PresentRdb().exists() || IsOwn(present_rdb_)) return false;
+  const auto end_of = [this](const std::string& path) {
+    const auto file = volume_.Open(path, persistence::OpenMode::kRead);
+    return file.ok() ? EndOfRdb(**file) : std::nullopt;
+  };
+  const std::optional<FilesEnd> present = end_of(dbfilename_), received = end_of(snapshot);
+  const bool has_same_history = present && received && present->replication_id == received->replication_id;
+  return has_same_history && present->offset > received->offset;
 }
 
 void DataFiles::KeepUnreadRdb() {
@@ -237,11 +242,8 @@ void DataFiles::KeepUnreadRdb() {
 
 persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   record_file_.TryLock();
-  const bool is_overtaken = is_snapshot_received_ && HasOtherRdbSince(IdentifyRdb(from));
-  const std::string replaced_id = PresentRdb().id;
-  if (!is_overtaken) KeepUnreadRdb();  // a copy takes time
-  if (is_overtaken || (is_snapshot_received_ && PresentRdb().exists() && present_rdb_.id != replaced_id))
-    return persistence::Status::Invalid("another server has saved that file since");
+  if (!HasLaterRdbThan(from)) KeepUnreadRdb();  // a copy takes time
+  if (HasLaterRdbThan(from)) return persistence::Status::Invalid("another server has saved later data there");
   if (may_have_crash_log_) ReserveBeyondEnd(volume_, from);
   const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);

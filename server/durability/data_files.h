@@ -105,7 +105,7 @@ class DataFiles final : public persistence::FileSystem {
     int64_t changed_ns = 0;
   };
   AofFiles IdentifyAof();
-  bool HasOtherRdbSince(const DataFile& snapshot);
+  bool HasLaterRdbThan(const std::string& snapshot);
   void KeepUnreadRdb();
   persistence::Status ReplaceRdb(const std::string& from);
   void WriteRecord();

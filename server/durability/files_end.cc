@@ -19,20 +19,6 @@ std::string ReadEndPiece(persistence::File& file, uint64_t offset) {
   return piece;
 }
 
-// The position is among the fields before the first key.
-std::optional<FilesEnd> EndOfRdb(persistence::File& file) {
-  persistence::RdbReader reader({.skim = true});
-  reader.Feed(ReadEndPiece(file, 0));
-  std::string id;
-  std::optional<int64_t> offset;
-  while (reader.Next() == persistence::RdbRead::kRecord && reader.record().kind == persistence::RdbRecord::Kind::kAux) {
-    if (reader.record().name == "repl-id") id = reader.record().value;
-    if (reader.record().name == "repl-offset") offset = protocol::ParseInt64(reader.record().value);
-  }
-  if (id.empty() || !offset || *offset < 0) return std::nullopt;
-  return FilesEnd{.replication_id = std::move(id), .offset = *offset, .recent = {}};
-}
-
 // Only a checksum line shows where a command begins: it names its own offset. Returns the offset after the first one.
 std::optional<uint64_t> AfterChecksumLine(persistence::File& file, uint64_t offset) {
   constexpr uint64_t kLineBytesMax = 96;
@@ -80,6 +66,20 @@ std::optional<FilesEnd> EndOfIncrement(persistence::File& file, uint64_t begin) 
 }
 
 }  // namespace
+
+// The position is among the fields before the first key.
+std::optional<FilesEnd> EndOfRdb(persistence::File& file) {
+  persistence::RdbReader reader({.skim = true});
+  reader.Feed(ReadEndPiece(file, 0));
+  std::string id;
+  std::optional<int64_t> offset;
+  while (reader.Next() == persistence::RdbRead::kRecord && reader.record().kind == persistence::RdbRecord::Kind::kAux) {
+    if (reader.record().name == "repl-id") id = reader.record().value;
+    if (reader.record().name == "repl-offset") offset = protocol::ParseInt64(reader.record().value);
+  }
+  if (id.empty() || !offset || *offset < 0) return std::nullopt;
+  return FilesEnd{.replication_id = std::move(id), .offset = *offset, .recent = {}};
+}
 
 std::optional<FilesEnd> ReadFilesEnd(persistence::FileSystem& files, const persistence::RecoveryPlan& plan,
                                      std::optional<int64_t> from) {

@@ -22,6 +22,9 @@ struct FilesEnd {
   }
 };
 
+// None if the file names no history.
+std::optional<FilesEnd> EndOfRdb(persistence::File& file);
+
 // With `from`, the result continues that offset. None if the files name no history, have been edited or are damaged,
 // or if that would take more than their last 64 MB.
 std::optional<FilesEnd> ReadFilesEnd(persistence::FileSystem& files, const persistence::RecoveryPlan& plan,

@@ -511,7 +511,6 @@ def test_a_received_snapshot_replaces_the_earlier_save_of_another_server(options
     new = Server(options.server, directory=old.directory, **SNAPSHOTS).start()
     old.call("SET", "old", 1)
     equal(old.terminate(), 0)
-    os.utime(old.path("dump.rdb"), (1, 1))  # a volume's clock may not have moved by the time of the transfer
     new.call("REPLICAOF", primary.host, primary.port)
     eventually(lambda: new.info()["master_link_status"] == "up", 30, "the replica has its copy")
     eventually(lambda: not glob.glob(new.path("temp-*")), 30, "the replica is done with the received file")
