@@ -49,13 +49,20 @@ ActivityLog::Repeats ActivityLog::MostRepeats(RepeatedEvent kind, int64_t unix_s
 
 void ActivityLog::AddStall(int64_t duration_us, int64_t cpu_us, const CommandRow* command) {
   constexpr size_t kStallsMax = 50;
-  last_stall_us_ = MonotonicUs() - duration_us / 2;
   if (stalls_.size() == kStallsMax) stalls_.erase(stalls_.begin());
-  stalls_.push_back({UnixUs() / 1'000'000, duration_us, std::min(cpu_us, duration_us), command});
+  stalls_.push_back(
+      {UnixUs() / 1'000'000, duration_us, std::min(cpu_us, duration_us), command, MonotonicUs() - duration_us / 2});
 }
 
 void ActivityLog::AddEnclosingStall(int64_t duration_us, int64_t cpu_us, const CommandRow* command) {
-  if (last_stall_us_ <= MonotonicUs() - duration_us) AddStall(duration_us, cpu_us, command);
+  const int64_t began_us = MonotonicUs() - duration_us;
+  const auto is_part = [began_us](const Stall& stall) { return stall.middle_mono_us > began_us; };
+  int64_t parts_us = 0;
+  for (const Stall& stall : stalls_)
+    if (is_part(stall)) parts_us += stall.duration_us;
+  if (2 * parts_us >= duration_us) return;
+  std::erase_if(stalls_, is_part);
+  AddStall(duration_us, cpu_us, command);
 }
 
 void ActivityLog::Reset() {

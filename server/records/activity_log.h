@@ -28,6 +28,7 @@ class ActivityLog {
   struct Stall {
     int64_t unix_s, duration_us, cpu_us;
     const CommandRow* command;  // null if no single command has caused it
+    int64_t middle_mono_us;
   };
   struct Event {
     int64_t unix_s, count;  // of the last of several equal events
@@ -65,7 +66,7 @@ class ActivityLog {
   void AddRepetition(RepeatedEvent kind, std::string_view subject, int64_t unix_s);
   Repeats MostRepeats(RepeatedEvent kind, int64_t unix_s) const;
   void AddStall(int64_t duration_us, int64_t cpu_us, const CommandRow* command);
-  // Of a transaction, an iteration or a late timer. It is left out if a part of it is recorded as a stall.
+  // Of a transaction, an iteration or a late timer. It replaces the stalls within it, unless they make up half of it.
   void AddEnclosingStall(int64_t duration_us, int64_t cpu_us, const CommandRow* command);
   // CONFIG RESETSTAT. The events stay.
   void Reset();
@@ -115,7 +116,6 @@ class ActivityLog {
   std::vector<Event> events_;
   std::vector<Stall> stalls_;
   int64_t requests_at_reset_ = 0;
-  int64_t last_stall_us_ = 0;  // its middle
 };
 
 }  // namespace tessera

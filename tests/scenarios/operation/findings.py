@@ -147,9 +147,10 @@ def test_stalls_and_refusals(options):
     equal(set(findings(options, server)) - OF_THE_MACHINE, set())
 
 
-def test_a_long_transaction_is_a_stall_also_on_proxy_port(options):
+@pytest.mark.parametrize("first_command_s", [0, 0.11])
+def test_a_long_transaction_is_a_stall_also_on_proxy_port(options, first_command_s):
     node = ProxiedShards(options.server, node_timeout_ms=120_000, appendonly="no", enable_debug_command="yes").source
-    send(node, [("MULTI",), *[("DEBUG", "SLEEP", 0.005)] * 320, ("EXEC",)])
+    send(node, [("MULTI",), ("DEBUG", "SLEEP", first_command_s), *[("DEBUG", "SLEEP", 0.005)] * 320, ("EXEC",)])
     tool(options.server, "status", "-p", node.options["proxy-port"], "--timeout=60", says="Stalls")
 
 
