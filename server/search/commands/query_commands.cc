@@ -33,6 +33,9 @@ void FtProfile(CommandContext& ctx) {
     return ctx.reply.Error("No `SEARCH`, `AGGREGATE`, or `HYBRID` provided");
   const Profiling profiling = args.Check("LIMITED") ? Profiling::kLimited : Profiling::kFull;
   if (!args.Check("QUERY", 1)) return ctx.reply.Error("The QUERY keyword is expected");
+  // A profile has the words and the counts of all documents.
+  const auto live = IndexOrError(ctx, ctx.argv[1]);
+  if (live == nullptr || !CheckWholeIndex(ctx, live->schema(), KeyUse::kRead)) return;
   if (hybrid) return ProfileHybrid(ctx, ctx.argv.subspan(args.index()), profiling);
   if (aggregates) return ProfileAggregate(ctx, ctx.argv.subspan(args.index()), profiling);
   Search(ctx, ctx.argv.subspan(args.index()), profiling);
