@@ -32,6 +32,7 @@
 #include "cluster/base/types.h"
 #include "cluster/base/voters.h"
 #include "cluster/failover/modes.h"
+#include "cluster/membership/guests.h"
 #include "cluster/membership/node.h"
 #include "cluster/sync/in_sync_set.h"
 #include "protocol/error.h"
@@ -119,6 +120,15 @@ class Core {
   const Options& options() const;
   // Latest instant by which the core wants a Tick.
   Millis NextTick() const;
+
+  // ---- who may join (core/guests.cc)
+  // They must be current before a message of a node that has not connected to this one as a member.
+  void SetPasswords(Passwords passwords);
+  bool HasGuests() const;
+  // A client names this node in a command. If it is a guest, it becomes a member.
+  const NodeView* FindNamed(Millis now, std::string_view id, Effects& effects);
+  // A replica that listens on `port` has logged in from `source_ip`. If it is a guest, it becomes a member.
+  void OnReplicaLogin(Millis now, std::string_view source_ip, uint16_t port, Effects& effects);
 
   // ---- commands: an Error has the text of the error reply, without '-' ----
   Error Meet(Millis now, std::string_view ip, int port, int bus_port, Effects& effects);

@@ -161,6 +161,8 @@ struct SettingsReport {
   bool pending = false;  // it has accepted a change, and does not know the outcome
   // Digests. That of the passwords is made with the cluster's secret, and `key` identifies that secret.
   uint64_t users = 0, passwords = 0, key = 0, functions = 0, options = 0;
+  // The first version since which some node has always been running. See server/cluster/settings/entries.h.
+  uint64_t live_since = 0;
 
   bool in_use() const { return pending || stamp.version != 0; }
   bool operator==(const SettingsReport&) const = default;

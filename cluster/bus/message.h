@@ -137,6 +137,13 @@ struct Extensions {
     uint16_t bus_port = 0;
   };
   std::optional<Proof> proof;
+  // See core/guests.cc.
+  std::string password_codes;  // each has kCodeBytes
+  struct Guest {
+    NodeId id;
+    Endpoint endpoint;
+  };
+  std::vector<Guest> guests;
   struct Process {          // see core/clones.cc; 0 is none
     uint64_t number = 0;    // of the sender's process
     uint64_t question = 0;  // to be sent back as `answer` on this link

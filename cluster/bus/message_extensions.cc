@@ -21,6 +21,8 @@
 //                             text := the agreement's state [ SP the voters ], see voters.h
 //      type 0x7405 member     list digest u64, Sentinel port u16, primary port u16, keys u8, unused 3
 //      type 0x7406 settings   the fields of SettingsReport, each u64
+//      type 0x7407 passwords  codes, each 16
+//      type 0x7408 guest      id 40, port u16, TLS port u16, bus port u16, address 50
 //      type 0x7410 in-sync    digest u64, complete u64, zero-terminated records (in_sync_records.cc) with spaces
 //      between
 //      type 0x7411 followed   incarnation u64; it comes after the in-sync extension, and belongs to it
@@ -40,6 +42,7 @@ namespace tessera::cluster {
 namespace {
 
 constexpr size_t kExtensionHeaderSize = 8;
+constexpr size_t kGuestAddressSize = 50;
 
 enum ExtensionType : uint16_t {
   kHostname = 0,
@@ -57,6 +60,8 @@ enum ExtensionType : uint16_t {
   kVoterReport = 0x7404,
   kMemberReport = 0x7405,
   kSettingsReport = 0x7406,
+  kPasswordCodes = 0x7407,
+  kGuest = 0x7408,
   kInSyncReport = 0x7410,
   kFollowedIncarnation = 0x7411,
   kLineage = 0x7413,
@@ -153,9 +158,27 @@ void WritePingTime(FieldWriter& w, Millis ping_ms) {
   w.U64(static_cast<uint64_t>(ping_ms));
 }
 
+void WriteGuest(FieldWriter& w, const Extensions::Guest& guest) {
+  const Endpoint& e = guest.endpoint;
+  w.U32(kExtensionHeaderSize + NodeId::kLength + 6 + kGuestAddressSize);
+  w.U16(kGuest);
+  w.U16(0);
+  w.Id(guest.id);
+  for (const uint16_t port : {e.port, e.tls_port, e.bus_port}) w.U16(port);
+  w.Padded(e.ip, kGuestAddressSize);
+}
+
+Extensions::Guest ReadGuest(FieldReader& r) {
+  Extensions::Guest guest = {r.Id(), {}};
+  Endpoint& e = guest.endpoint;
+  for (uint16_t* port : {&e.port, &e.tls_port, &e.bus_port}) *port = r.U16();
+  e.ip = r.Padded(kGuestAddressSize);
+  return guest;
+}
+
 void WriteSettingsReport(FieldWriter& w, const SettingsReport& r) {
   const uint64_t fields[] = {r.stamp.origin, r.stamp.era, r.stamp.version, r.stamp.change, r.pending,
-                             r.users,        r.passwords, r.key,           r.functions,    r.options};
+                             r.users,        r.passwords, r.key,           r.functions,    r.options, r.live_since};
   w.U32(kExtensionHeaderSize + sizeof fields);
   w.U16(kSettingsReport);
   w.U16(0);
@@ -163,7 +186,7 @@ void WriteSettingsReport(FieldWriter& w, const SettingsReport& r) {
 }
 
 SettingsReport ReadSettingsReport(FieldReader& r) {
-  return {{r.U64(), r.U64(), r.U64(), r.U64()}, r.U64() != 0, r.U64(), r.U64(), r.U64(), r.U64(), r.U64()};
+  return {{r.U64(), r.U64(), r.U64(), r.U64()}, r.U64() != 0, r.U64(), r.U64(), r.U64(), r.U64(), r.U64(), r.left() != 0 ? r.U64() : 0};
 }
 
 bool IsAddress(int family, const std::string& text) {
@@ -257,6 +280,13 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
     w.U16(e.proof->bus_port);
     w.Padded(std::string_view(e.proof->ip).substr(0, kAddressSize - 1), kAddressSize);
   }
+  if (!e.password_codes.empty()) {
+    w.U32(static_cast<uint32_t>(kExtensionHeaderSize + e.password_codes.size()));
+    w.U16(kPasswordCodes);
+    w.U16(0);
+    w.Raw(e.password_codes);
+  }
+  for (const Extensions::Guest& guest : e.guests) WriteGuest(w, guest);
   if (e.process) {
     w.U32(kExtensionHeaderSize + 32);
     w.U16(kProcess);
@@ -285,7 +315,7 @@ size_t CountExtensions(const Extensions& e) {
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
          (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0) + (e.zone ? 1 : 0) + (e.failover ? 1 : 0) +
          (e.placement ? 1 : 0) + (e.ping_ms ? 1 : 0) + (e.in_sync && e.in_sync->followed ? 1 : 0) +
-         (e.in_sync && e.in_sync->lineage ? 1 : 0) + (e.process ? 1 : 0);
+         (e.in_sync && e.in_sync->lineage ? 1 : 0) + (e.process ? 1 : 0) + !e.password_codes.empty() + e.guests.size();
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -352,6 +382,12 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       e.proof = std::move(proof);
       break;
     }
+    case kPasswordCodes:
+      e.password_codes = payload.Raw(payload.left());
+      break;
+    case kGuest:
+      e.guests.push_back(ReadGuest(payload));
+      break;
     case kProcess:
       e.process = Extensions::Process{payload.U64(), payload.U64(), payload.U64(), payload.U64()};
       break;

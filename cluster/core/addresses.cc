@@ -15,7 +15,7 @@
 // both ids, both ends of the connection and the address the prover announces. The ends are in it so that a stranger in
 // between cannot pass off a proof as his own. Behind an address translation they differ: such nodes are treated as
 // those of another make. So no stranger gets an id by claiming it from elsewhere. As in Redis he does by taking the
-// address of a node that is down along with its id, and becomes a member by MEET; and the bus is not encrypted.
+// address of a node that is down along with its id; and the bus is not encrypted. guests.cc decides who may join.
 //
 // CLUSTER RESET draws a new secret, so that the old one is never told to another cluster. A soft reset keeps the id,
 // and the old cluster may still know that id as a holder. So the node keeps the old secret for proofs alone. It adopts
@@ -93,6 +93,7 @@ void Core::Impl::AddProof(Link& link, const NodeView* peer, Extensions& x) {
       for (size_t i = 0; i < kNonceBytes; ++i) link.nonce.push_back(static_cast<char>(rng()));
     x.challenge = link.nonce;
   }
+  if (established) AddPasswordCodes(link, *peer, x);
   if (!link.owed.empty()) {
     const std::string& ip = options.announced.ip;
     const uint16_t bus_port = me().endpoint.bus_port;

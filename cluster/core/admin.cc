@@ -20,6 +20,10 @@ Error Core::Forget(Millis now, std::string_view id, Effects& effects) {
 Error Core::Impl::ForgetCommand(std::string_view id) {
   NodeView* node = nodes.FindByText(id);
   if (!node) {
+    if (NodeId::IsValid(id) && guests.erase(NodeId(id)) != 0) {
+      forgotten[NodeId(id)] = now + options.forget_ms;
+      return {};
+    }
     // Another node told us already: the operator's wish is fulfilled.
     if (NodeId::IsValid(id) && IsForgotten(NodeId(id))) return {};
     return fmt::format("ERR Unknown node {}", id);
@@ -41,7 +45,7 @@ Error Core::Replicate(Millis now, std::string_view id, bool dataset_empty, Effec
 }
 
 Error Core::Impl::Replicate(std::string_view id, bool dataset_empty) {
-  NodeView* node = nodes.FindByText(id);
+  NodeView* node = FindNamed(id);
   if (!node) return fmt::format("ERR Unknown node {}", id);
   if (node == &me()) return "ERR Can't replicate myself";
   if (IsReplica(*node)) return "ERR I can only replicate a master, not a replica.";
@@ -114,6 +118,9 @@ Error Core::Impl::Reset(ResetMode mode, bool dataset_empty) {
   me().failure_reports = {};
   me().flags &= ~kMigrateTo;
   forgotten.clear();
+  guests.clear();
+  has_been_in_use = false;
+  replication.keys = Keys::kNone;
   lease.BeforeVotersChange(/*keep=*/false);
   nodes.SetVoters({});
   electorate.Reset();

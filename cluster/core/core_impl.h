@@ -95,6 +95,8 @@ struct Core::Impl : ClusterView {
     std::string nonce = {}, owed = {};
     NodeId owed_to = {};
     bool proven = false;
+    bool is_guests = false;   // a guest has spoken on it
+    bool has_met = false;     // an unknown node has sent MEET, and may still prove a password
     Endpoint proven_at = {};  // ip and bus_port in the proof
     int failed_proofs = 0;
     unsigned proofs_sent = 0;
@@ -123,6 +125,9 @@ struct Core::Impl : ClusterView {
   std::map<LinkId, const Link*> probes;  // those of `links`
   bool unproven_links = true;            // `links` has to be searched at the next tick
   std::map<NodeId, Millis> met;          // when this process completed a handshake with the node
+  Passwords passwords;
+  std::map<NodeId, Guest> guests;        // none of them is in `nodes`
+  bool has_been_in_use = false;          // this node has had keys, or has known an owner for every slot
   bool own_address_guessed = false;      // see OwnAddress
   std::string saved_ip;                  // in place of a provisional address; empty if there is none
   std::string given_up_ip;               // the last provisional address
@@ -283,7 +288,7 @@ struct Core::Impl : ClusterView {
   void LearnHeader(Received& r);
   void LearnAnswer(const Received& r, NodeView* peer, Millis ping_ms);
   void ClearSuspicion(NodeView* peer);
-  void LearnOwnAddress(const Received& r);
+  void LearnOwnAddress(const Received& r, bool meets);
   bool TakeHashPrefixes(const Received& r);
   void RefuseOtherHashPrefixes(const Received& r);
   void MoveTo(NodeView* node, Endpoint to);
@@ -315,6 +320,21 @@ struct Core::Impl : ClusterView {
   void OnSeeds(const SeedsResolved& seeds);
   void OnOwnAddress(const OwnAddress& event);
   void SetOwnIp(const std::string& ip);
+
+  // ---- guests.cc
+  bool IsNew();
+  bool LetsAnyNodeJoin();
+  void AddPasswordCodes(const Link& link, const NodeView& peer, Extensions& x) const;
+  bool ProvesPassword(const Received& r) const;
+  bool LetsSenderJoin(const Received& r);
+  void NoteGuest(const Received& r, bool meets);
+  bool ListGuest(const NodeId& id, const Endpoint& endpoint);  // true if it is new
+  std::vector<Extensions::Guest> GuestsToReport() const;
+  void AddGuestsToGossip(GossipBody& body) const;
+  void LearnGuests(const Extensions& extensions);
+  void TickGuests();
+  void AdmitGuest(NodeId id, std::string_view why);
+  NodeView* FindNamed(std::string_view id);
 
   // ---- clones.cc
   uint64_t ConnectedProcess(const NodeView& node) const;

@@ -36,6 +36,7 @@ void Core::Impl::OnTick() {
     if (IsUnresponsive(*node)) unresponsive.push_back(node);
   TickLinks();
   TickAddresses();
+  TickGuests();
   if (now >= next_random_ping_ms) {
     next_random_ping_ms = now + kRandomPingPeriodMs;
     PingPrimaryOrOldestOfFew();

@@ -124,6 +124,8 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
                     static_cast<uint16_t>(node->flags & ~kMeet), node->volume_lost});
   }
 
+  if (peer == nullptr && it->second.is_guests && it->second.abilities == 0) AddGuestsToGossip(body);
+
   if (peer && !probe && peer->is(kExtensionsSupported)) {
     Extensions& x = body.extensions;
     x.in_sync = in_sync.ReportFor(*peer);
@@ -146,6 +148,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
     }
     if (peer->abilities != 0 && peer->shard_id == me().shard_id) x.failover = options.failover;
     if (peer->abilities != 0) x.placement = me().placement;
+    if (peer->abilities != 0) x.guests = GuestsToReport();
     if (options.in_group()) x.member = me().member;
     if ((peer->abilities & kSharesSettings) != 0) x.settings = me().settings;
   }
@@ -306,19 +309,25 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
   } else if (extensions.shard_id && !extensions.shard_id->empty()) {
     SetShard(sender, *extensions.shard_id);
   }
+  LearnGuests(extensions);
   for (const Extensions::Forgotten& f : extensions.forgotten) {
+    // The rest of its time is sent in whole seconds, rounded up.
+    const Millis until_ms = now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000;
+    const Millis forgotten_ms = until_ms - options.forget_ms;
+    if (const auto guest = guests.find(f.id); guest != guests.end() && guest->second.listed_ms <= forgotten_ms) {
+      guests.erase(guest);
+      forgotten[f.id] = until_ms;
+    }
     NodeView* node = nodes.Find(f.id);
     if (!node || node == &me() || node == sender || node->id == me().primary) continue;
     // A forgotten node joins again by itself, while the news of its removal is still spreading.
     if (options.has_shape && (node->slot_count > 0 || !node->is(kPfail | kFail))) continue;
-    // An operator has invited it again since. (The rest of its time is told in whole seconds, rounded up.)
-    const Millis forgotten_ms =
-        now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000 - options.forget_ms;
+    // An operator has invited it again since.
     if (auto it = met.find(f.id); it != met.end() && it->second > forgotten_ms) continue;
     Say(Severity::kNotice,
         "Node {} was removed from the cluster by an operator (reported by {}); forgetting it for {} s", NodeName(*node),
         NodeName(*sender), f.ttl_s);
-    Forget(node, now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000);
+    Forget(node, until_ms);
   }
 }
 

@@ -23,6 +23,7 @@ NodeView* Core::Impl::RandomNode() {
 
 NodeView* Core::Impl::AddNode(const NodeId& id, uint16_t flags) {
   NodeView& node = nodes.Add(id);
+  guests.erase(id);
   node.shard_id = RandomNodeId(rng);
   node.flags = flags;
   node.created_ms = now;
@@ -54,6 +55,7 @@ void Core::Impl::RemoveNode(NodeView* node) {
 
 void Core::Impl::RenameNode(NodeView* node, const NodeId& id) {
   nodes.Rename(*node, id);
+  guests.erase(id);
   map_changed = true;
 }
 

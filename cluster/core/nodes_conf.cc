@@ -180,6 +180,9 @@ std::string Core::NodesText(Millis, Audience who) const {
     impl_->AppendNodeLine(text, node, who);
     text += '\n';
   }
+  for (const auto& [id, guest] : impl_->guests)
+    text += fmt::format("{} {}:{}@{} master,unproven - 0 {} 0 connected\n", id.view(), guest.endpoint.ip,
+                        PortFor(guest.endpoint, who), guest.endpoint.bus_port, UnixTime(guest.reported_ms));
   return text;
 }
 

@@ -165,11 +165,11 @@ void Core::Impl::LearnHeader(Received& r) {
   }
 }
 
-void Core::Impl::LearnOwnAddress(const Received& r) {
+void Core::Impl::LearnOwnAddress(const Received& r, bool meets) {
   const bool is_from_other_machine = r.sender != nullptr && r.event.peer_ip != r.event.local_ip;
   if (!saved_ip.empty() && is_from_other_machine) OnOwnAddress({r.event.local_ip});
   const bool unknown = me().endpoint.ip.empty() || (own_address_guessed && r.sender);
-  if (!options.announced.ip.empty() || (!unknown && r.header.type != MessageType::kMeet)) return;
+  if (!options.announced.ip.empty() || (!unknown && !meets)) return;
   if (r.event.local_ip.empty()) return;
   own_address_guessed = false;
   if (r.event.local_ip == me().endpoint.ip) return;
@@ -271,11 +271,11 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   const Header& h = r.header;
   const auto& body = std::get<GossipBody>(r.message.body);
   if (h.type != MessageType::kPong) {
-    LearnOwnAddress(r);
+    const bool joins = !r.known && LetsSenderJoin(r);
+    LearnOwnAddress(r, joins || (h.type == MessageType::kMeet && (r.sender || !passwords.are_needed)));
     const Endpoint from = EndpointFrom(r);
     // Who asks again while it is being dialled is not dialled twice.
-    if (!r.known && h.type == MessageType::kMeet && !options.ignores_meet &&
-        !HandshakeInProgress(from.ip, MainPort(from), from.bus_port)) {
+    if (joins && !HandshakeInProgress(from.ip, MainPort(from), from.bus_port)) {
       StartJoining();
       NodeView* node = AddNode(RandomNodeId(rng), kHandshake);
       node->endpoint = from;
@@ -288,9 +288,10 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     if (!r.link->inbound) r.link->owed_ping_ms = body.extensions.ping_ms;
     // Who tells of nobody knows nobody.
     const bool alone = body.entries.empty() && (r.sender || h.type == MessageType::kMeet);
+    const bool needs_all = alone || (!r.known && r.link->is_guests);
     SendPing(
         r.link_id, MessageType::kPong,
-        alone ? std::vector<const NodeView*>(nodes.all().begin(), nodes.all().end()) : std::vector<const NodeView*>());
+        needs_all ? std::vector<const NodeView*>(nodes.all().begin(), nodes.all().end()) : std::vector<const NodeView*>());
   }
   if (r.known && !r.sender && r.link->inbound) return;  // somebody who says to be it
   if (!CompleteHandshake(r)) return;

@@ -53,7 +53,7 @@ Error Core::SetSlotMigrating(Millis now, Slot slot, std::string_view to, Effects
   Impl::Turn turn(d, now, effects);
   if (IsReplica(d.me())) return kOnlyPrimaries;
   if (d.owner[slot] != &d.me()) return fmt::format("ERR I'm not the owner of hash slot {}", slot);
-  NodeView* node = d.nodes.FindByText(to);
+  NodeView* node = d.FindNamed(to);
   if (!node) return fmt::format("ERR I don't know about node {}", to);
   if (IsReplica(*node)) return kTargetIsReplica;
   if (node == &d.me()) return kTargetIsMyself;
@@ -71,7 +71,7 @@ Error Core::SetSlotImporting(Millis now, Slot slot, std::string_view from, Effec
   Impl::Turn turn(d, now, effects);
   if (IsReplica(d.me())) return kOnlyPrimaries;
   if (d.owner[slot] == &d.me()) return fmt::format("ERR I'm already the owner of hash slot {}", slot);
-  NodeView* node = d.nodes.FindByText(from);
+  NodeView* node = d.FindNamed(from);
   if (!node) return fmt::format("ERR I don't know about node {}", from);
   if (IsReplica(*node)) return kTargetIsReplica;
   if (node == &d.me()) return kTargetIsMyself;
@@ -105,7 +105,7 @@ Error Core::SetSlotNode(Millis now, Slot slot, std::string_view owner, size_t ke
 
 Error Core::Impl::SetSlotNode(Slot slot, std::string_view id, size_t keys_in_slot) {
   if (IsReplica(me())) return kOnlyPrimaries;
-  NodeView* node = nodes.FindByText(id);
+  NodeView* node = FindNamed(id);
   if (!node) return fmt::format("ERR Unknown node {}", id);
   if (IsReplica(*node)) return kTargetIsReplica;
   if (node == &me() && migrations.has_released()) return "TRYAGAIN slots of this node are changing their owner";

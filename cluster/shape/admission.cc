@@ -39,7 +39,7 @@ bool Agent::IsReplaced(const NodeView& node) const {
 std::string Agent::WhyNotAdmitted(const Answer& answer, const Report& own) const {
   if (!answer.report) return answer.problem;
   const Report& candidate = *answer.report;
-  if (!answer.proven) return "its cluster-join-secret differs from this node's";
+  if (!answer.proven) return "its password or its cluster-join-secret differs from this node's";
   if (candidate.declaration.shape.shards == 0) return "it has no declared shape";
   const auto takes_prefixes = [](const Report& node) { return node.hash_prefixes.empty() && node.owners == 0; };
   if (candidate.hash_prefixes != own.hash_prefixes && !takes_prefixes(candidate) && !takes_prefixes(own))

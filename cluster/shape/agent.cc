@@ -280,10 +280,12 @@ void Agent::OnCoordinatorsRequest(const Request& request, Report& own) {
                               (verdict.state == State::kDone && (plan_.state != State::kDone || relay_.LacksPlaces())));
 }
 
-void Agent::NoteCaller(Millis now, const Request& request, const std::string& peer_ip) {
-  if (!active() || IsMember(request.sender) || callers_.size() >= kCallersMax) return;
+std::optional<Address> Agent::NoteCaller(Millis now, const Request& request, const std::string& peer_ip) {
+  if (!active() || IsMember(request.sender) || callers_.size() >= kCallersMax) return std::nullopt;
   const Address address = {request.address.ip.empty() ? peer_ip : request.address.ip, request.address.port};
-  if (IsNumericAddress(address.ip)) hurried_ |= callers_.insert_or_assign(address, now).second;
+  if (!IsNumericAddress(address.ip)) return std::nullopt;
+  hurried_ |= callers_.insert_or_assign(address, now).second;
+  return address;
 }
 
 Report Agent::Serve(const Local& local, const Request& request, const std::string& local_ip) {

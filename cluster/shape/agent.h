@@ -116,8 +116,9 @@ class Agent {
   std::string NotReadyReason() const;
 
   // ---- requests of other nodes
-  // For a request that came with a proof of the join secret. An unknown sender is queried in the next rounds.
-  void NoteCaller(Millis now, const Request& request, const std::string& peer_ip);
+  // For a request that came with a proof of the join secret. An unknown sender is queried in the next rounds, at the
+  // address that this returns.
+  std::optional<Address> NoteCaller(Millis now, const Request& request, const std::string& peer_ip);
   // If the cluster has no slots yet, the node table must be on disk before the report is sent. `local_ip` is this end
   // of the connection.
   Report Serve(const Local& local, const Request& request, const std::string& local_ip);

@@ -1,0 +1,177 @@
+// Who may join a cluster that has a password.
+//
+// A Tessera node answers the challenge of the member that it meets with a code for each of its passwords. Only the node
+// that has dialled sends codes, so a stranger who connects gets nothing to test guesses against.
+//
+// Redis and Valkey can prove nothing, and `redis-cli --cluster add-node` sends no command to a member. Such a node
+// becomes a guest. CLUSTER NODES lists it and its pings are answered, which is all that those tools need. It is not in
+// the node table, so no part of the server connects to it or acts on its messages. It becomes a member when a client
+// names it in a command, or when it logs in as a replica.
+//
+// Members trust the nodes that members introduce. So a cluster is as open as its most open member.
+#include <algorithm>
+
+#include "cluster/core/core_impl.h"
+
+namespace tessera::cluster {
+namespace {
+
+constexpr size_t kGuestsMax = 64;
+// A node of a large cluster pings each of the others rarely.
+constexpr Millis kGuestKeptMs = 60'000;
+
+std::string PasswordCode(const Secret& key, std::string_view nonce, const NodeId& prover, const NodeId& verifier) {
+  return AuthenticationCode(key, fmt::format("password {}{}{}", nonce, prover.view(), verifier.view()));
+}
+
+}  // namespace
+
+// ---- who needs a proof ----
+
+void Core::SetPasswords(Passwords passwords) { impl_->passwords = std::move(passwords); }
+
+// The first node of `redis-cli --cluster create` is met by all others, and gets no command that names them.
+bool Core::Impl::IsNew() {
+  has_been_in_use |= replication.keys != Keys::kNone || assigned.all();
+  return !has_been_in_use && !loading && !options.has_shape;
+}
+
+bool Core::Impl::LetsAnyNodeJoin() {
+  const auto is_of_other_vendor = [this](const NodeView* node) {
+    return node != &me() && node->data_received_ms != 0 && node->abilities == 0;
+  };
+  // The links of a group begin with a proof of their own.
+  return !passwords.are_needed || options.in_group() || IsNew() || std::ranges::any_of(nodes.all(), is_of_other_vendor);
+}
+
+// ---- the proof ----
+
+void Core::Impl::AddPasswordCodes(const Link& link, const NodeView& peer, Extensions& x) const {
+  if (peer.called || link.owed.empty()) return;
+  for (const Secret& key : passwords.keys) x.password_codes += PasswordCode(key, link.owed, me().id, peer.id);
+}
+
+bool Core::Impl::ProvesPassword(const Received& r) const {
+  const std::string& codes = std::get<GossipBody>(r.message.body).extensions.password_codes;
+  if (codes.size() > Passwords::kKeysMax * kCodeBytes || r.link->nonce.empty()) return false;
+  return std::ranges::any_of(passwords.keys, [&](const Secret& key) {
+    return codes.contains(PasswordCode(key, r.link->nonce, r.header.sender, me().id));
+  });
+}
+
+// For a ping or a MEET of an unknown node.
+bool Core::Impl::LetsSenderJoin(const Received& r) {
+  const bool meets = r.header.type == MessageType::kMeet && !options.ignores_meet;
+  r.link->has_met |= meets;
+  if (!(meets && LetsAnyNodeJoin()) && !(r.link->has_met && ProvesPassword(r))) {
+    NoteGuest(r, meets);
+    return false;
+  }
+  r.link->has_met = false;
+  return true;
+}
+
+// ---- the list ----
+
+void Core::Impl::NoteGuest(const Received& r, bool meets) {
+  const NodeId& id = r.header.sender;
+  const Endpoint endpoint = EndpointFrom(r);
+  // The proof of a Tessera node follows its MEET.
+  const bool is_unproven = r.header.abilities == 0 ? meets : !meets && r.link->has_met && !IsForgotten(id);
+  if (is_unproven && ListGuest(id, endpoint)) {
+    Say(Severity::kWarning,
+        "Node {} at {}:{} asks to join, but has not proven a password. If it belongs here, run CLUSTER MEET with its "
+        "address, give it slots, or let it log in as a replica",
+        id.view(), endpoint.ip, MainPort(endpoint));
+    guests.at(id).heard_ms = now;
+    BroadcastPong(PongTo::kEverybody);
+  }
+  const auto found = guests.find(id);
+  if (found == guests.end() || !SamePlace(found->second.endpoint, endpoint)) return;
+  // Redis ignores the gossip in the pong that ends its handshake, so it gets a further one.
+  if (!std::exchange(r.link->is_guests, true) && meets) SendPing(r.link_id, MessageType::kPong);
+  found->second.source_ip = r.event.peer_ip;
+  found->second.heard_ms = found->second.reported_ms = now;
+}
+
+bool Core::Impl::ListGuest(const NodeId& id, const Endpoint& endpoint) {
+  if (guests.size() >= kGuestsMax || nodes.Find(id) != nullptr || !IsNumericAddress(endpoint.ip)) return false;
+  return guests.try_emplace(id, Guest{.endpoint = endpoint, .listed_ms = now, .reported_ms = now}).second;
+}
+
+// A guest that only members report would stay listed for ever.
+std::vector<Extensions::Guest> Core::Impl::GuestsToReport() const {
+  std::vector<Extensions::Guest> reported;
+  for (const auto& [id, guest] : guests)
+    if (guest.heard_ms != 0 && now - guest.heard_ms <= kGuestKeptMs) reported.push_back({id, guest.endpoint});
+  return reported;
+}
+
+// The guests of another vendor must know each other, because one may become the other's replica.
+void Core::Impl::AddGuestsToGossip(GossipBody& body) const {
+  for (const auto& [id, guest] : guests) {
+    const Endpoint& e = guest.endpoint;
+    body.entries.push_back({.id = id,
+                            .ip = e.ip,
+                            .port = MainPort(e),
+                            .pport = options.tls_cluster ? e.port : e.tls_port,
+                            .bus_port = e.bus_port,
+                            .flags = kPrimary});
+  }
+}
+
+void Core::Impl::LearnGuests(const Extensions& extensions) {
+  for (const auto& [id, endpoint] : extensions.guests) {
+    if (!IsForgotten(id)) ListGuest(id, endpoint);
+    if (const auto found = guests.find(id); found != guests.end()) found->second.reported_ms = now;
+  }
+}
+
+void Core::Impl::TickGuests() {
+  IsNew();
+  std::erase_if(guests, [this](const auto& entry) {
+    return now - entry.second.reported_ms > kGuestKeptMs + options.node_timeout_ms;
+  });
+}
+
+// ---- a guest becomes a member ----
+
+void Core::Impl::AdmitGuest(NodeId id, std::string_view why) {
+  const Endpoint endpoint = guests.at(id).endpoint;
+  NodeView* node = AddNode(id, kPrimary);
+  node->endpoint = endpoint;
+  forgotten.erase(id);
+  met[id] = now;
+  Say(Severity::kNotice, "Node {} is a member now: {}", NodeName(*node), why);
+  OpenLinkTo(node);
+  WantSave();
+  BroadcastPong(PongTo::kEverybody, {node});
+}
+
+NodeView* Core::Impl::FindNamed(std::string_view id) {
+  if (NodeId::IsValid(id) && guests.contains(NodeId(id))) AdmitGuest(NodeId(id), "a client has named it");
+  return nodes.FindByText(id);
+}
+
+const NodeView* Core::FindNamed(Millis now, std::string_view id, Effects& effects) {
+  Impl::Turn turn(*impl_, now, effects);
+  return impl_->FindNamed(id);
+}
+
+bool Core::HasGuests() const { return !impl_->guests.empty(); }
+
+// A guest can announce any address, so the one that it connects from counts.
+void Core::OnReplicaLogin(Millis now, std::string_view source_ip, uint16_t port, Effects& effects) {
+  Impl::Turn turn(*impl_, now, effects);
+  const auto has_port = [port](const Endpoint& e) { return port != 0 && (e.port == port || e.tls_port == port); };
+  const auto guest = std::ranges::find_if(impl_->guests, [&](const auto& entry) {
+    return entry.second.source_ip == source_ip && has_port(entry.second.endpoint);
+  });
+  const auto is_there = [&](const NodeView* node) {
+    return node->endpoint.ip == source_ip && has_port(node->endpoint) && !node->is(kNoAddress | kFail);
+  };
+  if (guest != impl_->guests.end() && std::ranges::none_of(all_nodes(), is_there))
+    impl_->AdmitGuest(guest->first, "it has logged in as a replica");
+}
+
+}  // namespace tessera::cluster
