@@ -40,6 +40,8 @@
 #include "server/node.h"
 #include "server/process/cluster_creator.h"
 #include "server/process/daemon.h"
+#include "server/process/health_login.h"
+#include "server/process/hidden_arguments.h"
 #include "server/process/pid_file.h"
 #include "server/process/sentinel.h"
 #include "server/process/systemd.h"
@@ -128,9 +130,12 @@ int CheckFiles(bool is_aof, std::span<const std::string_view> paths) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (const auto words = tessera::tools::ArgumentsIfCalled({argv, argv + argc})) return tessera::tools::Main(*words);
+  const auto tool_arguments = tessera::tools::ArgumentsIfCalled({argv, argv + argc});
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+  tessera::HidePasswords({argv + 1, argv + argc});
+  if (tool_arguments) return tessera::tools::Main(*tool_arguments);
   tessera::StartCountingTlsMemory();
-  const std::vector<std::string_view> args(argv + 1, argv + argc);
+  const std::vector<std::string_view> args(arguments.begin(), arguments.end());
   if (std::string_view(argv[0]).ends_with("check-rdb")) return CheckFiles(false, args);
   if (!args.empty() && (args[0] == "--check-rdb" || args[0] == "--check-aof"))
     return CheckFiles(args[0] == "--check-aof", std::span(args).subspan(1));
@@ -164,9 +169,8 @@ int main(int argc, char** argv) {
           },
       .warn = [&](std::string warning) { warnings.push_back(std::move(warning)); }};
   tessera::config::Environment environment;
-  // The image keeps the server's files private, unless the container was given another umask.
-  if (environment.in_image())
-    if (const mode_t given = umask(0077); given != 0022) umask(given);
+  // Other users must not read the data. Any umask but the usual one is the operator's choice.
+  if (const mode_t given = umask(environment.in_image() ? 0077 : 0027); given != 0022) umask(given);
   if (!Configure(options, environment, args, hooks)) return 1;
   const Config& config = options.config();
   if (chdir(config.dir.c_str()) != 0) {
@@ -210,7 +214,7 @@ int main(int argc, char** argv) {
     tessera::log::Warning("{}. Exiting.", error.text());
     return 1;
   }
-  tessera::TakeSharedAppendOnly(files, options.mutable_config());
+  tessera::TakeSharedAppendOnly(files, options);
   const bool first_start = access(config.cluster_config_file.c_str(), F_OK) != 0;
 
   std::string pidfile = config.pidfile;
@@ -224,6 +228,7 @@ int main(int argc, char** argv) {
   // Not before the port is ours: the file may belong to the server that has it.
   const auto listening = [&] {
     if (!pidfile.empty()) tessera::pid_file::Write(pidfile);
+    if (environment.in_image()) options.mutable_config().health_password = tessera::CreateHealthLogin(config);
     if (daemon) daemon->Started();
   };
   const auto loaded = [&] {
@@ -232,7 +237,7 @@ int main(int argc, char** argv) {
   std::optional<tessera::Node> node;
   int exit_code = 1;
   try {
-    exit_code = node.emplace(options, files).Run({check, listening, loaded});
+    exit_code = node.emplace(options, files).Run({check, listening, loaded}, environment.PasswordFiles());
   } catch (const tessera::ThreadError& error) {
     tessera::log::Warning("The server {}. Exiting.", error.what());
   }

@@ -396,7 +396,7 @@ void Node::Shell::WatchSignals() {
   });
 }
 
-int Node::Run(const StartHooks& hooks) {
+int Node::Run(const StartHooks& hooks, const std::map<std::string, std::string>& password_files) {
   Shell& p = *shell_;
   p.stats.started_us = MonotonicUs();
   p.stats.started_unix_ms = ReadClock().unix_ms;
@@ -410,6 +410,8 @@ int Node::Run(const StartHooks& hooks) {
     log::Warning("{}. Exiting.", reason);
     return 1;
   }
+  p.password_files.emplace(p.services, password_files);
+  p.loop.Every(kCertificateCheckMs, [&files = *p.password_files] { files.Check(); });
   p.setup_log.Update(p.services);  // before the steps that such a mistake can make fail
   p.WatchSignals();
   if (const int64_t possible = ReserveFiles(p.config.maxclients, p.config.has_bus()); possible < p.config.maxclients) {

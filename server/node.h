@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 
@@ -28,7 +29,8 @@ class Node {
   };
 
   // Listens, loads, serves until shutdown; returns the process's exit code. What prevents the start is logged.
-  int Run(const StartHooks& hooks);
+  // `password_files` has a path for each option that follows its file.
+  int Run(const StartHooks& hooks, const std::map<std::string, std::string>& password_files);
   // Ends the process without freeing the memory, which would take seconds for millions of keys. It waits for the small
   // files and the log, but not for a disk that hangs.
   [[noreturn]] void Exit(int code);

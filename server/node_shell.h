@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "server/frontend/frontend.h"
@@ -11,6 +12,7 @@
 #include "server/net/stop_signals.h"
 #include "server/node.h"
 #include "server/parts.h"
+#include "server/process/password_files.h"
 #include "server/process/setup_checks.h"
 #include "server/replication/copy/target_state.h"
 
@@ -24,6 +26,7 @@ struct Node::Shell : Parts {
   SetupLog setup_log;
   Frontend frontend;
   OomScore oom_score;
+  std::optional<PasswordFiles> password_files;
   std::unique_ptr<StopSignals> signals;
   DiskThread log_thread{loop};
 

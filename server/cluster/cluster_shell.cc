@@ -13,6 +13,8 @@
 #include "server/clients/clients.h"
 #include "server/cluster/bus/bus.h"
 #include "server/cluster/bus/discovery.h"
+#include "server/cluster/bus/node_address.h"
+#include "server/cluster/bus/passwords.h"
 #include "server/cluster/databases.h"
 #include "server/cluster/effect_queue.h"
 #include "server/cluster/failover_group.h"
@@ -34,8 +36,10 @@
 #include "server/execution/blocked_keys.h"
 #include "server/execution/commit_tracker.h"
 #include "server/execution/context.h"
+#include "server/execution/protected_mode.h"
 #include "server/execution/reply_later.h"
 #include "server/replication/primary_link.h"
+#include "server/replication/replicas.h"
 #include "server/replication/replication.h"
 #include "server/scripting/scripts.h"
 #include "server/store/keyspace.h"
@@ -81,7 +85,8 @@ ClusterShell::ClusterShell(EventLoop& loop, persistence::FileSystem& files, Serv
       files_(std::make_unique<ClusterFiles>(loop, files, services.config.cluster_config_file, [this] { OnSaved(); })),
       bus_(std::make_unique<ClusterBus>(
           loop.urgent(), services.config, services.tls, [this](const cluster::Event& event) { OnBusEvent(event); },
-          [this](cluster::LinkId link) { return core_->NodeOfLink(link) != nullptr; })),
+          [this](cluster::LinkId link) { return core_->NodeOfLink(link) != nullptr; },
+          [this](const std::string& ip) { return AcceptsLinkFrom(ip); })),
       discovery_(
           std::make_unique<Discovery>(loop, services.config, [this](const cluster::Event& event) { Tell(event); })),
       effects_(std::make_unique<EffectQueue>(
@@ -184,6 +189,7 @@ void ClusterShell::Tick() {
   files_->saver().Cron();
   CarryOutReleased(held_->OnTick(loop_.now().mono_ms()));
   if (!has_slots()) return group_->NotifyIfChanged();
+  if (core_->HasGuests()) AdmitGuestsThatReplicate();
   exports_->Cron();
   imports_->Cron();
   marks_->Cron();
@@ -213,8 +219,25 @@ void ClusterShell::EndOfTurn() {
   sync_->EndIteration(*core_);
 }
 
+// Members stay connected while the password is removed.
+bool ClusterShell::AcceptsLinkFrom(const std::string& ip) const {
+  const auto is_there = [&ip](const cluster::NodeView* node) { return node->endpoint.ip == ip; };
+  return !IsKeptOutByProtectedMode(services_, ip) || std::ranges::any_of(core_->all_nodes(), is_there);
+}
+
+void ClusterShell::AdmitGuestsThatReplicate() {
+  for (const Session* replica : services_.replication.replicas().all())
+    RunDeferred([replica](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+      core.OnReplicaLogin(now_ms, ParseNodeAddress(replica->peer).host, replica->replica->port, effects);
+    });
+}
+
 void ClusterShell::OnBusEvent(const cluster::Event& event) {
-  if (std::holds_alternative<cluster::MessageReceived>(event)) TellReplicationStatus();
+  if (const auto* message = std::get_if<cluster::MessageReceived>(&event)) {
+    TellReplicationStatus();
+    if (const cluster::NodeView* node = core_->NodeOfLink(message->link); node == nullptr || !node->called)
+      core_->SetPasswords(PasswordsForBus(services_));
+  }
   Tell(event);
   FollowHashPrefixes();
 }

@@ -170,6 +170,8 @@ class ClusterShell {
   void Tick();
   void RedirectBlockedClients();
   void Tell(const cluster::Event& event);
+  bool AcceptsLinkFrom(const std::string& ip) const;
+  void AdmitGuestsThatReplicate();
   void OnBusEvent(const cluster::Event& event);
   void NoticeEndOfHandOver();
   [[gnu::noinline]] void CheckLease();

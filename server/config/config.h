@@ -47,6 +47,7 @@ constexpr bool EvictsOnlyVolatile(MaxmemoryPolicy policy) {
 enum class Allowed : uint8_t { kNo, kYes, kLocal };
 enum class ClusterVoters : uint8_t { kAuto, kPrimaries, kAll };
 enum class MetricsLogin : uint8_t { kNo, kYes, kAuto };
+enum class ProtectedMode : uint8_t { kNo, kYes, kAuto };
 enum class NoFailover : uint8_t { kNo, kYes, kIfEmpty };
 enum class PipelineOrder : uint8_t { kKeys, kHandOffs, kAll };
 enum class EndpointType : uint8_t { kIp, kHostname, kUnknown };
@@ -159,7 +160,8 @@ struct Config {
   std::vector<std::string> metrics_bind;  // empty: as bind
   bool metrics_tls;
   MetricsLogin metrics_login;
-  bool protected_mode;
+  ProtectedMode protected_mode;
+  std::string health_password;  // no option; see process/health_login.h
   bool maintenance_notifications;
   std::string requirepass;  // empty: none
   int64_t proto_max_bulk_len;

@@ -322,6 +322,7 @@ class Loader {
       save_seen_ = true;
       if (!config_.save.empty()) config_.save.insert(config_.save.begin(), earlier.begin(), earlier.end());
     }
+    options_.NoteStated(option);
     const Place last = std::exchange(places_[&option], place_);
     if (last.text != 0 && !is_save && option.name != "client-output-buffer-limit") FollowUp(option, last, before);
     return {};

@@ -19,9 +19,6 @@
 namespace tessera::config {
 namespace {
 
-// A container's ports are reachable only where they are published. `docker stop` kills after ten seconds.
-constexpr std::string_view kImageDefaults = "protected-mode no\nshutdown-timeout 7";
-
 // Bitnami's images write the variables into these files, so the variables override them.
 constexpr std::string_view kTemplateFiles[] = {"/opt/bitnami/redis/etc/redis.conf",
                                                "/opt/bitnami/valkey/etc/valkey.conf"};
@@ -35,6 +32,13 @@ constexpr std::string_view kOverrideFiles[] = {"/opt/bitnami/redis/mounted-etc/o
 std::string ValueOfVariable(const std::string& name) {
   const char* value = std::getenv(name.c_str());
   return value == nullptr ? "" : value;
+}
+
+// A container's clients are not local, and the pods of Kubernetes may even have public addresses. `docker stop` kills
+// after ten seconds.
+std::string ImageDefaults() {
+  return fmt::format("protected-mode {}\nshutdown-timeout 7",
+                     ValueOfVariable("KUBERNETES_SERVICE_HOST").empty() ? "auto" : "no");
 }
 
 std::vector<std::string> NamesOfSetVariables() {
@@ -162,6 +166,8 @@ std::optional<Assignment> Environment::ReadOne(const Variable& variable, const s
   }
   if (from_file) {
     const std::string path = value;
+    std::error_code error;
+    paths_[name] = std::filesystem::absolute(path, error);  // the server changes its directory
     const auto text = ReadFile(path);
     const char* reason = text ? "" : std::strerror(errno);
     value = text ? SecretIn(*text) : "";
@@ -214,8 +220,7 @@ std::string Environment::AddTo(CommandLine& command_line) {
   sources_.insert(effects_.disabled_commands.source);
   for (const Directives& directives : effects_.options) sources_.insert(directives.source);
   if (in_image_)
-    command_line.variables.insert(command_line.variables.begin(),
-                                  Directives{"the image's defaults", std::string(kImageDefaults)});
+    command_line.variables.insert(command_line.variables.begin(), Directives{"the image's defaults", ImageDefaults()});
   return {};
 }
 
@@ -318,6 +323,15 @@ std::string_view Environment::SourceOf(std::string_view option) const {
   return last == applied_.rend() ? std::string_view() : last->source;
 }
 
+std::map<std::string, std::string> Environment::PasswordFiles() const {
+  std::map<std::string, std::string> paths;
+  for (const char* option : {"requirepass", "masterauth"})
+    if (const auto file = paths_.find(SourceOf(option));
+        file != paths_.end() && file->first.ends_with("_PASSWORD_FILE"))
+      paths[option] = file->second;
+  return paths;
+}
+
 std::vector<std::string> Environment::Notices(const Config& config) const {
   std::vector<std::string> lines;
   for (const std::string& path : mounted_files_) lines.push_back(fmt::format("Read the mounted file {}", path));
@@ -366,8 +380,10 @@ std::string Environment::Refusal(const Config& config, bool open) const {
     } else if (!source.empty()) {
       cause = fmt::format("{} sets an empty requirepass", source);
     }
-    return fmt::format("{} is set, but clients would need no password, because {}. Correct that, or unset the variable",
-                       effects_.need_password.front(), cause);
+    const std::string& variable = effects_.need_password.front();
+    return fmt::format("{} is set, but clients would need no password, because {}. {}", variable, cause,
+                       variable.starts_with("ALLOW_EMPTY_PASSWORD") ? "Set REDIS_PASSWORD, or ALLOW_EMPTY_PASSWORD=yes"
+                                                                    : "Correct that, or unset the variable");
   }
   if (!effects_.needs_primary.empty() && SourceOf("replicaof").empty() && !config.cluster_enabled)
     return fmt::format("{} asks for a replica, but no primary is named. Set REDIS_MASTER_HOST", effects_.needs_primary);

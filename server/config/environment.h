@@ -8,6 +8,7 @@
 // Used by the main thread, during the start.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -34,6 +35,9 @@ class Environment {
 
   // For LoadHooks::applied. The functions below rely on it.
   void NoteApplied(std::string_view source, std::string_view directive);
+
+  // The paths of the files that have set requirepass and masterauth, by option.
+  std::map<std::string, std::string> PasswordFiles() const;
 
   // Log lines: which variable set what.
   std::vector<std::string> Notices(const Config& config) const;
@@ -66,6 +70,7 @@ class Environment {
   std::set<std::string, std::less<>> sources_;  // of the directives that AddTo added, except mounted files
   std::vector<Applied> applied_;                // in the order of loading
   std::vector<std::string> files_read_;
+  std::map<std::string, std::string, std::less<>> paths_;  // of the files that variables name
 };
 
 }  // namespace tessera::config

@@ -62,6 +62,7 @@ constexpr Choice kEndpointChoices[] = {{"ip", V(EndpointType::kIp)},
                                        {"unknown-endpoint", V(EndpointType::kUnknown)}};
 constexpr Choice kPipelineOrderChoices[] = {
     {"keys", V(PipelineOrder::kKeys)}, {"hand-offs", V(PipelineOrder::kHandOffs)}, {"all", V(PipelineOrder::kAll)}};
+constexpr Choice kProtectedModeChoices[] = {{"auto", V(ProtectedMode::kAuto)}};
 constexpr Choice kNoFailoverChoices[] = {{"if-empty", V(NoFailover::kIfEmpty)}};
 constexpr Choice kVoterChoices[] = {
     {"auto", V(ClusterVoters::kAuto)}, {"primaries", V(ClusterVoters::kPrimaries)}, {"all", V(ClusterVoters::kAll)}};
@@ -164,8 +165,8 @@ constexpr Option kOptions[] = {
         .Described("Serve HTTPS on metrics-port, with the certificates and the tls-auth-clients of tls-port."),
     Enum<&Config::metrics_login>("metrics-login", "auto", kMetricsLoginChoices)
         .Described("Accept logins on the status page. auto refuses them over plain HTTP if clients need certificates."),
-    Bool<&Config::protected_mode>("protected-mode", "yes")
-        .Described("Accept only local clients while the default user has no password."),
+    WithSynonyms(Bool<&Config::protected_mode>("protected-mode", "yes"), kProtectedModeChoices)
+        .Described("Accept only local clients and nodes while the default user has no password. auto refuses only public addresses."),
     Bool<&Config::maintenance_notifications>("maintenance-notifications", "yes", kListedIfSet)
         .Described(
             "Announce planned failovers and slot migrations to clients that have sent CLIENT MAINT_NOTIFICATIONS ON."),

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <initializer_list>
+#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -71,6 +72,11 @@ class Options {
   // What is in effect now need not be written into the file: it comes from the environment.
   void KeepAsDefaults() { defaults_ = config_; }
 
+  // The values that the start was given, for the options that some line or variable has named.
+  using Texts = std::map<std::string, std::string, std::less<>>;
+  const Texts& stated() const { return stated_; }
+  void NoteStated(const Option& option) { stated_[std::string(option.name)] = OptionText(config_, option); }
+
   // CONFIG REWRITE. The returned function replaces the file atomically and durably with the values of this moment, on
   // any thread. It calls `progress` between its two syncs, and returns the error reply.
   // Options that are at their default get a line only if they had one, or `with_defaults`.
@@ -106,6 +112,7 @@ class Options {
   Config defaults_;
   std::function<void(std::string_view)> observer_;
   std::string config_file_;
+  Texts stated_;
   std::vector<std::string> invalid_, built_in_modules_;
   std::vector<UserLine> external_users_;
   std::vector<Subscription> subscriptions_;

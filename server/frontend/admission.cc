@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/acl/users.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/forwarding.h"
@@ -15,6 +14,7 @@
 #include "server/config/subnets.h"
 #include "server/execution/buffer_budget.h"
 #include "server/execution/permissions.h"
+#include "server/execution/protected_mode.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/group/group_ports.h"
 #include "server/net/keep_alive.h"
@@ -35,10 +35,6 @@ constexpr size_t kPendingConnectionsMax = 16;
 
 constexpr std::string_view kMaxClientsRefusal = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kMaxClientsRefusalInCluster = "-ERR max number of clients + cluster connections reached\r\n";
-constexpr std::string_view kProtectedModeRefusal =
-    "-DENIED Redis is running in protected mode: no password is set for the default user, so only clients of the "
-    "loopback interface are served. To let others in, set a password (requirepass), or switch the protection off with "
-    "'protected-mode no' in the configuration file, on the command line or by CONFIG SET from a local client.\r\n";
 
 std::string Bracketed(const std::string& ip, uint16_t port) {
   return ip.find(':') == std::string::npos ? fmt::format("{}:{}", ip, port) : fmt::format("[{}]:{}", ip, port);
@@ -175,10 +171,10 @@ void Frontend::Accept(PendingConnection pending) {
     if (!HasReserve(listener) || !MakeRoomInReserve(ReserveUse::kSilent)) return Refuse(pending, MaxClientsRefusal());
   }
   const bool is_sentinel = listener == Listeners::Listener::kSentinel;
-  const bool has_password =
-      !services_.users.default_user()->enters_freely() || (is_sentinel && !config.sentinel_password.empty());
-  if (config.protected_mode && !has_password && !unix_socket && !IsLoopback(peer_ip))
-    return Refuse(pending, kProtectedModeRefusal);
+  const bool has_own_password = is_sentinel && !config.sentinel_password.empty();
+  if (!has_own_password && !unix_socket && IsKeptOutByProtectedMode(services_, peer_ip))
+    return Refuse(pending,
+                  fmt::format("-DENIED Redis is running in protected mode: {}\r\n", ProtectedModeReason(config)));
   if (is_sentinel)
     return group_ports_->sentinel().Serve(fd, stream, {peer_ip, Bracketed(peer_ip, peer_port), LocalAddress(fd)});
   // The role may have changed during the TLS handshake.

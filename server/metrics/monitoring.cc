@@ -9,6 +9,7 @@
 #include "server/cluster/shape/shape_shell.h"
 #include "server/config/config.h"
 #include "server/durability/durability.h"
+#include "server/execution/protected_mode.h"
 #include "server/metrics/prometheus.h"
 #include "server/net/event_loop.h"
 #include "server/process/lifecycle.h"
@@ -83,6 +84,10 @@ Error Monitoring::Listen() {
 
 HttpServer::Response Monitoring::Answer(const HttpServer::Request& request) {
   const std::string_view path = request.path;
+  // With metrics-bind, the operator has chosen who reaches this port.
+  const std::string ip(request.peer.substr(0, request.peer.rfind(':')));
+  if (services_.config.metrics_bind.empty() && IsKeptOutByProtectedMode(services_, ip))
+    return {.status = 403, .body = fmt::format("The server is in protected mode: {} metrics-bind opens only this port.\n", ProtectedModeReason(services_.config))};
   if (path == "/metrics")
     return {.content_type = std::string(kPrometheusContentType), .body = RenderPrometheus(services_, loop_.now())};
   if (path == "/healthz") return {.body = "ok\n"};

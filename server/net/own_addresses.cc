@@ -1,6 +1,7 @@
 #include "server/net/own_addresses.h"
 
 #include <arpa/inet.h>
+#include <ifaddrs.h>
 #include <net/if.h>
 #include <netinet/in.h>
 #include <sys/ioctl.h>
@@ -9,7 +10,9 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <fstream>
+#include <span>
 #include <utility>
 
 #include "server/net/socket_address.h"
@@ -71,6 +74,28 @@ std::vector<std::string> InterfaceAddresses() {
   AddV6(fd, addresses);
   close(fd);
   return addresses;
+}
+
+std::string AttachedSubnets() {
+  std::string subnets;
+  ifaddrs* interfaces = nullptr;
+  if (getifaddrs(&interfaces) != 0) return subnets;
+  for (const ifaddrs* one = interfaces; one != nullptr; one = one->ifa_next) {
+    const int family = one->ifa_addr != nullptr && one->ifa_netmask != nullptr ? one->ifa_addr->sa_family : AF_UNSPEC;
+    if (family != AF_INET && family != AF_INET6) continue;
+    const auto bytes_of = [family](const sockaddr* address) -> std::span<const std::byte> {
+      if (family == AF_INET)
+        return std::as_bytes(std::span(&reinterpret_cast<const sockaddr_in*>(address)->sin_addr, 1));
+      return std::as_bytes(std::span(&reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr, 1));
+    };
+    int prefix = 0;
+    for (const std::byte byte : bytes_of(one->ifa_netmask)) prefix += std::popcount(std::to_underlying(byte));
+    std::array<char, INET6_ADDRSTRLEN> text;
+    inet_ntop(family, bytes_of(one->ifa_addr).data(), text.data(), text.size());
+    subnets.append(text.data()).append("/").append(std::to_string(prefix)).append(" ");
+  }
+  freeifaddrs(interfaces);
+  return subnets;
 }
 
 bool IsOwnAddress(const std::string& ip) {

@@ -101,24 +101,16 @@ void ShareSetting(const Request& request) { SendSetting(request, true); }
 
 void ShareOptions(const Request& request) {
   Services& services = request.client.services();
-  std::vector<std::string_view> argv(request.argv.begin(), request.argv.end());
-  std::optional<std::string_view> password;
-  bool is_shape = true, sets_masterauth = false;
-  for (size_t i = 2; i + 1 < argv.size(); i += 2) {
-    const config::Option* option = services.options.Find(argv[i]);
+  bool is_shape = true;
+  for (size_t i = 2; i + 1 < request.argv.size(); i += 2) {
+    const config::Option* option = services.options.Find(request.argv[i]);
     // This node refuses it as one server would.
     if (option == nullptr || (option->flags & config::kImmutable) != 0)
       return request.client.RunHereNow(request.row, request.argv);
     is_shape &= option->name == "cluster-shards" || option->name == "cluster-replicas-per-shard";
-    sets_masterauth |= option->name == "masterauth";
-    if (option->name == "requirepass") password = argv[i + 1];
   }
-  // Otherwise a node that has a masterauth would not log in with the new password.
-  if (password && !sets_masterauth && argv.size() % 2 == 0 &&
-      (services.config.masteruser.empty() || services.config.masteruser == "default"))
-    argv.insert(argv.end(), {"masterauth", *password});
   // The declared shape spreads by itself.
-  SendSetting({request.client, request.row, argv}, !is_shape);
+  SendSetting(request, !is_shape);
 }
 
 void ShareScript(const Request& request) {

@@ -117,7 +117,7 @@ std::vector<ListedNode> ParseClusterNodes(std::string_view text) {
     if (words.size() < kFirstSlotWord) continue;
     const std::vector<std::string_view> flags = Split(words[2], ',', true), names = Split(words[1], ',', false);
     const auto has = [&flags](std::string_view flag) { return std::ranges::find(flags, flag) != flags.end(); };
-    if (has("handshake")) continue;
+    if (has("handshake") || has("unproven")) continue;
     ListedNode& node = nodes.emplace_back();
     node.id = words[0];
     node.address = Address::Parse(names[0].substr(0, names[0].find('@'))).value_or(Address());

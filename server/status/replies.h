@@ -71,7 +71,7 @@ struct ListedNode {
   // The other node by slot. A node lists only its own open slots.
   std::map<int, std::string> migrating, importing;
 };
-// Leaves out the nodes that are still in their handshake.
+// Leaves out the nodes that are still in their handshake, or have not proven a password. No tool may log in there.
 std::vector<ListedNode> ParseClusterNodes(std::string_view text);
 
 }  // namespace tessera::status

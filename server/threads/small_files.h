@@ -14,6 +14,7 @@ struct SmallFiles {
         shared_settings(loop, timeout_ms),
         shape(loop, timeout_ms),
         certificates(loop, timeout_ms),
+        passwords(loop, timeout_ms),
         pid(loop, timeout_ms) {}
 
   // Before the process exits. A hung disk delays that only briefly.
@@ -23,7 +24,7 @@ struct SmallFiles {
       if (file->is_busy()) static_cast<void>(file->Block(kExitTimeoutMs, [] {}));
   }
 
-  FileWorker configuration, users, shared_settings, shape, certificates, pid;
+  FileWorker configuration, users, shared_settings, shape, certificates, passwords, pid;
 };
 
 }  // namespace tessera

@@ -1,6 +1,7 @@
 #include "server/cluster/bus/bus.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <utility>
@@ -51,7 +52,17 @@ TcpLink::Events ClusterBus::EventsOf(cluster::LinkId id) {
               }};
 }
 
+void ClusterBus::LogRefusal(const std::string& ip, std::string_view why) {
+  if (MonotonicUs() < next_refusal_log_us_) return;
+  next_refusal_log_us_ = MonotonicUs() + kRefusalLogPeriodUs;
+  log::Warning("Closing the bus link with {}: {}", ip, why);
+}
+
 void ClusterBus::Accept(int fd, const std::string& ip) {
+  if (!accepts_(ip)) {
+    close(fd);
+    return LogRefusal(ip, "this node is in protected mode. Set a password, or protected-mode no");
+  }
   if (!config_.tls_cluster && !config_.tls_cluster_mixed) return Begin(fd, std::make_shared<PlainStream>(fd));
   tls_.AnswerNode(reactor_, fd, [this, ip](const TlsHandshake::Outcome& outcome) {
     if (outcome.stream != nullptr) return Begin(outcome.fd, outcome.stream);
@@ -112,12 +123,8 @@ bool ClusterBus::ContinueHandshake(cluster::LinkId id, std::string_view& input) 
   std::string output;
   const Result result = link.handshake->Receive(input, output);
   if (result == Result::kNoGroup || result == Result::kWrongProof) {
-    if (MonotonicUs() >= next_refusal_log_us_) {
-      next_refusal_log_us_ = MonotonicUs() + kRefusalLogPeriodUs;
-      log::Warning("Closing the bus link with {}: {}", link.tcp->peer_ip(),
-                   result == Result::kNoGroup ? "it is no member of a failover group"
+    LogRefusal(link.tcp->peer_ip(), result == Result::kNoGroup ? "it is no member of a failover group"
                                               : "its failover-group or its password differs from this node's");
-    }
     NoteRefusal(link, {});
     link.tcp->Close();
     Lost(id, false);

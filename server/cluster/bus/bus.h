@@ -30,8 +30,10 @@ class ClusterBus {
   using OnEvent = std::function<void(const cluster::Event&)>;
   // Whether a known node is at the other end: only such may send large messages.
   using IsKnown = std::function<bool(cluster::LinkId)>;
-  ClusterBus(Reactor& reactor, const config::Config& config, Tls& tls, OnEvent on_event, IsKnown is_known)
-      : reactor_(reactor), config_(config), tls_(tls), on_event_(std::move(on_event)), is_known_(std::move(is_known)) {}
+  // False if protected mode refuses the address.
+  using Accepts = std::function<bool(const std::string& ip)>;
+  ClusterBus(Reactor& reactor, const config::Config& config, Tls& tls, OnEvent on_event, IsKnown is_known, Accepts accepts)
+      : reactor_(reactor), config_(config), tls_(tls), on_event_(std::move(on_event)), is_known_(std::move(is_known)), accepts_(std::move(accepts)) {}
 
   // Empty = listening on all addresses, otherwise why not.
   Error Listen(const std::vector<std::string>& addresses, uint16_t port, int backlog, uint32_t firewall_mark);
@@ -84,6 +86,7 @@ class ClusterBus {
   size_t SendLimit(const Link& link) const;
   void SendWithoutCopy(TcpLink& tcp, const cluster::SharedBytes& bytes);
   void NoteRefusal(const Link& link, std::string_view closing_reason);
+  void LogRefusal(const std::string& ip, std::string_view why);
   void ExpectHandshake(Link& link, GroupHandshake::Side side) const;
   void OnConnected(cluster::LinkId id);
   // Consumes the handshake's part of `input`. False if the link is gone.
@@ -101,6 +104,7 @@ class ClusterBus {
   Tls& tls_;
   OnEvent on_event_;
   IsKnown is_known_;
+  Accepts accepts_;
   std::vector<std::unique_ptr<TcpAcceptor>> acceptors_;
   std::map<cluster::LinkId, Link> links_;
   uint64_t received_messages_ = 0;

@@ -136,7 +136,9 @@ bool LocalSettings::MayLogIn(const shared::Change& change) const {
   const std::optional<acl::User> default_user = find_user(kDefaultUser);
   const std::string& own_ip = services_.bus->core().me().endpoint.ip;
   const bool is_local = own_ip.starts_with("127.") || own_ip == "::1";
-  if (!default_user || (config.protected_mode && default_user->has_no_password() && !is_local)) return false;
+  if (!default_user ||
+      (config.protected_mode == config::ProtectedMode::kYes && default_user->has_no_password() && !is_local))
+    return false;
   // These nodes have a login of their own. But one that restarts would take such rules for outdated ones.
   if (config::HasSupervisor()) return !ContradictsRequirepass(config, *default_user);
 
@@ -199,7 +201,11 @@ Error LocalSettings::Apply(cluster::settings::Agent& agent, bool is_late, Change
   });
 
   Error first_failure;
-  for (const auto& [name, entry] : entries) {
+  for (const auto& stored : entries) {
+    const shared::Entry* chosen = choose_(stored);
+    if (chosen == nullptr) continue;
+    const std::string& name = stored.first;
+    const shared::Entry& entry = *chosen;
     const auto known = applied_.find(name);
     if ((known != applied_.end() && known->second == entry) || MustWait(name)) continue;
     const bool concerns_user = IsOfKind(name, shared::kUser) || name == "orequirepass";
@@ -331,8 +337,9 @@ bool LocalSettings::IsInEffect(std::string_view entry, const std::string& body) 
 
 std::vector<std::string> LocalSettings::Lacking(const shared::Entries& entries) {
   std::vector<std::string> lacking;
-  for (const auto& [name, entry] : entries)
-    if (!IsInEffect(name, entry.body)) lacking.push_back(name);
+  for (const auto& stored : entries)
+    if (const shared::Entry* entry = choose_(stored); entry != nullptr && !IsInEffect(stored.first, entry->body))
+      lacking.push_back(stored.first);
   return lacking;
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -24,7 +25,9 @@ bool HasOutdatedPassword(const Services& services, const acl::User& user);
 
 class LocalSettings {
  public:
-  explicit LocalSettings(Services& services) : services_(services) {}
+  // Returns what this node must apply in place of an entry, or null for nothing.
+  using Choose = std::function<const shared::Entry*(const shared::Entries::value_type& entry)>;
+  LocalSettings(Services& services, Choose choose) : services_(services), choose_(std::move(choose)) {}
 
   // The error that the inner command would reply on this node. Changes nothing.
   Error Check(const shared::State& state, const shared::Change& change);
@@ -65,6 +68,7 @@ class LocalSettings {
   void PropagateFunctions();
 
   Services& services_;
+  const Choose choose_;
   shared::Entries applied_;
   std::map<std::string, std::string> logged_failures_;
   std::set<std::string> unpropagated_;  // entries of functions

@@ -4,16 +4,20 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <limits>
+#include <ranges>
 #include <utility>
 
 #include "cluster/bus/message.h"
 #include "persistence/files/atomic_file.h"
 #include "protocol/error_kind.h"
+#include "protocol/request_writer.h"
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/peer_request.h"
+#include "server/cluster/settings/shared_changes.h"
 #include "server/config/options.h"
 #include "server/config/supervision.h"
 #include "server/durability/durability.h"
@@ -61,11 +65,15 @@ bool MayDifferFromOthers(const cluster::Core& core, const cluster::SettingsStamp
 
 }  // namespace
 
-void TakeSharedAppendOnly(persistence::FileSystem& files, config::Config& config) {
+void TakeSharedAppendOnly(persistence::FileSystem& files, config::Options& options) {
+  config::Config& config = options.mutable_config();
   if (!config.has_bus()) return;
   const auto bytes = persistence::ReadFile(files, SharedPathOf(config));
   settings::Saved saved;
   if (!bytes.ok() || !Decode(*bytes, saved) || !saved.state.entries.contains(shared::kAppendOnly)) return;
+  const auto stated = options.stated().find("appendonly");
+  if (stated != options.stated().end() && IsEdited(saved, shared::kAppendOnly, stated->second)) return;
+  if (shared::IsTemporary(saved.state.entries, *saved.state.entries.find(shared::kAppendOnly))) return;
   // The files fit the value that the node had last. A newer one is applied after they are loaded.
   if (const auto last = saved.last_applied.find(shared::kAppendOnly); last != saved.last_applied.end()) {
     config.appendonly = last->second == "yes";
@@ -82,7 +90,11 @@ SettingsShell::SettingsShell(EventLoop& loop, persistence::FileSystem& files, Se
       files_(files),
       services_(services),
       shell_(shell),
-      local_(services),
+      edits_(services),
+      local_(services,
+             [this](const shared::Entries::value_type& entry) {
+               return edits_.Overrides(entry.first) ? nullptr : shared::InForce(state().entries, entry, live_since_);
+             }),
       differences_(services.users, services.options, services.keyspace) {}
 
 Error SettingsShell::Start() {
@@ -96,6 +108,8 @@ Error SettingsShell::Start() {
   }
   was_member_ = shell_.core().nodes().size() > 1;
   if (was_member_ && saved.state.stamp.version == 0) local_.SkipMissedFlush();
+  edits_.Start(saved);
+  awaits_edits_ = !edits_.pending().empty();
   agent_.emplace(static_cast<settings::Host&>(*this), std::move(saved), RandomSeed());
   Report();
   // A server joins a group inside CONFIG SET, where no subscriber can be added.
@@ -127,18 +141,85 @@ void SettingsShell::Tick() {
     static_cast<void>(Apply(state()));
   if (agent_->saved().last_applied.contains(kOutdatedAofBase) && services_.durability.SyncedStreamOffset() >= 0)
     agent_->ChangeSaved().last_applied.erase(kOutdatedAofBase);
+  LearnLiveEntries();
   agent_->Tick(now_ms);
+  if (!edits_.pending().empty() && agent_->caught_up() && now_ms >= next_edits_ms_) ShareEdits();
   const bool is_behind = MayDifferFromOthers(shell_.core(), state().stamp) && IsBehind();
   behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
   const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
   // An old password must not give access to the data in the meantime.
   const bool knows_of_settings = state().stamp.version != 0 || is_behind || (was_member_ && agent_->pending());
-  SetCatchingUp(lags || (!agent_->caught_up() && knows_of_settings));
+  SetCatchingUp(lags || awaits_edits_ || (!agent_->caught_up() && knows_of_settings));
   Report();
 }
 
+void SettingsShell::LearnLiveEntries() {
+  const uint64_t before = live_since_;
+  for (const cluster::NodeView* node : shell_.core().all_nodes())
+    if (node->settings && node->settings->stamp.origin == state().stamp.origin && state().stamp.origin != 0)
+      live_since_ = std::min(live_since_, node->settings->live_since);
+  if (live_since_ != before) static_cast<void>(Apply(state()));
+}
+
+Error SettingsShell::BuildEdits(const ConfigurationEdits::Values& edits, const shared::State& state,
+                                shared::Change& change) {
+  const auto body_of = [&](std::string_view name) { return shared::OptionInForce(state.entries, name, live_since_); };
+  std::vector<std::string_view> command = {"CONFIG", "SET"};
+  for (const auto& [entry, value] : edits) {
+    const std::string_view name = shared::OwnName(entry);
+    if (!shared::IsOfKind(entry, shared::kOption)) continue;
+    const std::string* body = body_of(name);
+    // A temporary value that has ended needs no successor.
+    if (body != nullptr ? *body != value : config::Options::IsSensitive(name))
+      command.insert(command.end(), {name, value});
+  }
+  // The nodes that still have the old configuration must log in with the new password too.
+  const config::Config& config = services_.config;
+  const auto password = edits.find("orequirepass");
+  const bool logs_in_as_default = config.masteruser.empty() || config.masteruser == "default";
+  if (password != edits.end() && !edits.contains("omasterauth") && logs_in_as_default && !config.masterauth.empty())
+    command.insert(command.end(), {"masterauth", password->second});
+  protocol::Reply reply;
+  if (command.size() > 2)
+    if (Error error = shared::FindBuilder("config|set")({services_, command, state, change, reply, live_since_}))
+      return error;
+  for (const auto& [entry, rules] : edits)
+    if (shared::IsOfKind(entry, shared::kUser)) change.bodies[entry] = rules;
+  return {};
+}
+
+void SettingsShell::ShareEdits() {
+  next_edits_ms_ = std::numeric_limits<int64_t>::max();
+  const ConfigurationEdits::Values edits = edits_.pending();
+  const auto done = [this, edits](const Error& error) {
+    awaits_edits_ = false;
+    next_edits_ms_ = loop_.now().mono_ms() + (error ? kApplyRetryMs : 0);
+    if (std::exchange(edits_failure_, error.text()) != error.text() && error)
+      log::Warning("Cannot share the changes of this node's configuration: {}. Retrying", OneLine(error.text()));
+    if (error) return;
+    for (const std::string& entry : edits | std::views::keys)
+      log::Notice("All nodes now have the {} {} of this node's changed configuration",
+                  shared::IsOfKind(entry, shared::kUser) ? "user" : "option", OneLine(shared::OwnName(entry)));
+    edits_.OnShared(edits);
+    static_cast<void>(Apply(state()));
+    agent_->SaveIfChanged();
+  };
+  Propose(std::bind_front(&SettingsShell::BuildEdits, this, edits), done);
+}
+
+void SettingsShell::OnConfigurationWritten() {
+  edits_.OnWritten();
+  edits_.Record(*agent_);
+  agent_->SaveIfChanged();
+}
+
+void SettingsShell::OnPasswordFileChanged(std::string_view option, const std::string& value) {
+  edits_.Add(option, value);
+}
+
 void SettingsShell::FollowAgent() {
-  if (agent_->caught_up() && !IsBehind()) {
+  if (agent_->caught_up() && !IsBehind() && !awaits_edits_) {
+    LearnLiveEntries();
     behind_since_ms_ = 0;
     SetCatchingUp(false);
   }
@@ -161,9 +242,10 @@ void SettingsShell::NoteAppendOnly() {
 }
 
 void SettingsShell::Report() {
-  cluster::SettingsReport report = {.stamp = state().stamp, .pending = agent_->pending()};
+  cluster::SettingsReport report = {.stamp = state().stamp, .pending = agent_->pending(), .live_since = live_since_};
   const int64_t now_ms = loop_.now().mono_ms();
-  const bool is_urgent = report.stamp != announced_.stamp || report.pending != announced_.pending;
+  const bool is_urgent = report.stamp != announced_.stamp || report.pending != announced_.pending ||
+                         report.live_since != announced_.live_since;
   const bool is_first = !shell_.core().me().settings;
   if (!is_first && !is_urgent && now_ms - described_ms_ < kAnnounceDigestsMs) return;
   described_ms_ = now_ms;
@@ -189,6 +271,7 @@ std::string SettingsShell::NotReadyReason() const {
 
 void SettingsShell::OnReset() {
   agent_->Reset();
+  live_since_ = shared::kNothingIsLive;
   was_member_ = false;
   Tick();
 }
@@ -238,6 +321,7 @@ SettingsShell::Lacking SettingsShell::LackingIn(const settings::Members& members
 void SettingsShell::Serve(const Request& request, const Session* caller, settings::Agent::Respond respond) {
   const bool inspects = request.kind == Request::Kind::kInspect;
   caller_ = caller;
+  if (request.change) live_since_ = std::min(live_since_, request.base.version + 1);
   agent_->Serve(request, [this, inspects, respond = std::move(respond)](settings::Response response) {
     if (inspects) response.lacking = local_.Lacking(state().entries);
     loop_.Post([respond, response = std::move(response)] { respond(response); });
@@ -284,6 +368,7 @@ Error SettingsShell::Apply(const shared::State& /*state*/) {
   ChangedUsers changed;
   const bool is_late = !agent_->caught_up() || shell_.catching_up();
   Error error = local_.Apply(*agent_, is_late, changed);
+  edits_.Record(*agent_);
   retry_ms_ = error ? loop_.now().mono_ms() + kApplyRetryMs : 0;
   EndOutdatedClients(services_, changed, caller_);
   // These clients may have logged in with a password that was revoked before. A new node has never had that password,
@@ -321,6 +406,10 @@ void SettingsShell::Send(const Request& request, std::function<void(Answer)> don
   }
   std::vector<std::string> logins = agent_->saved().former_logins;
   logins.insert(logins.begin(), services_.peers.LoginCommand());
+  // An edit may have changed masterauth, while the other nodes have the shared password.
+  if (const std::string* password = shared::BodyOf(state().entries, shared::kOption, "requirepass");
+      password != nullptr && !edits_.pending().empty())
+    logins.push_back(protocol::EncodeCommand({"AUTH", *password}));
   SendWithLogins(request, std::move(logins), answered);
 }
 

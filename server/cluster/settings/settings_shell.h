@@ -20,6 +20,7 @@
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
 #include "server/cluster/settings/differences.h"
+#include "server/cluster/settings/edits.h"
 #include "server/cluster/settings/local_settings.h"
 #include "server/execution/services.h"
 #include "server/net/event_loop.h"
@@ -30,7 +31,7 @@ namespace tessera {
 class ClusterShell;
 
 // The option appendonly decides which files a start loads, so its shared value is needed before the server is built.
-void TakeSharedAppendOnly(persistence::FileSystem& files, config::Config& config);
+void TakeSharedAppendOnly(persistence::FileSystem& files, config::Options& options);
 
 class SettingsShell final : private cluster::settings::Host {
  public:
@@ -43,6 +44,7 @@ class SettingsShell final : private cluster::settings::Host {
   void DatasetLoaded();
 
   const shared::State& state() const { return agent_->state(); }
+  uint64_t live_since() const { return live_since_; }  // see entries.h
   const Differences& differences() const { return differences_; }
   bool is_saved() const { return agent_->is_saved(); }
   bool SharesUser(std::string_view name) const;
@@ -60,6 +62,10 @@ class SettingsShell final : private cluster::settings::Host {
              cluster::settings::Agent::Respond respond);
 
   void OnUsersLoaded() { local_.OnUsersLoaded(state().entries); }
+  // CONFIG REWRITE or ACL SAVE has begun.
+  void OnConfigurationWritten();
+  // The option gets this value on all nodes.
+  void OnPasswordFileChanged(std::string_view option, const std::string& value);
   // The node has left its cluster.
   void OnReset();
   // Writes the file again, because it is gone with its directory.
@@ -80,6 +86,9 @@ class SettingsShell final : private cluster::settings::Host {
   void SendWithLogins(const Request& request, std::vector<std::string> logins, std::function<void(Answer)> done);
   Lacking LackingIn(const cluster::settings::Members& members, const std::vector<Answer>& answers);
   void Tick();
+  void LearnLiveEntries();
+  void ShareEdits();
+  Error BuildEdits(const ConfigurationEdits::Values& edits, const shared::State& state, shared::Change& change);
   // After an event of the agent: serves clients again and reports on the bus, without waiting for the next tick.
   void FollowAgent();
   void SetCatchingUp(bool catching_up);
@@ -90,7 +99,14 @@ class SettingsShell final : private cluster::settings::Host {
   persistence::FileSystem& files_;
   Services& services_;
   ClusterShell& shell_;
+  ConfigurationEdits edits_;
   LocalSettings local_;
+  uint64_t live_since_ = shared::kNothingIsLive;
+  // The password of the last run must not give access, so the node serves no data until it has tried to share the
+  // edits.
+  bool awaits_edits_ = false;
+  int64_t next_edits_ms_ = 0;
+  std::string edits_failure_;  // as last logged
   Differences differences_;
   std::optional<cluster::settings::Agent> agent_;
   std::list<std::unique_ptr<PeerCall>> calls_;

@@ -11,6 +11,7 @@
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/cluster/bus/node_address.h"
+#include "server/cluster/bus/passwords.h"
 #include "server/cluster/bus/proof.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/migration/slot_exports.h"
@@ -37,6 +38,23 @@ namespace shape = cluster::shape;
 
 constexpr int64_t kPlanRequestTimeoutMs = 2000;
 constexpr int64_t kPauseAfterFailureMs = 3000;
+constexpr int64_t kLoginKeptMs = 10'000;
+
+std::string PlanProof(std::string_view kind, std::string_view nonce, std::string_view text, const std::string& key) {
+  return ProofOf(fmt::format("{} {} {}{}", kind, nonce.size(), nonce, text), key);
+}
+
+// The key of one of the proofs, if it is among `keys`.
+std::optional<std::string> KeyOfProofs(std::string_view kind, std::string_view nonce, std::string_view text,
+                                       std::string_view proofs, std::span<const std::string> keys) {
+  proofs = proofs.substr(0, cluster::Passwords::kKeysMax * kProofBytes);
+  for (const std::string& key : keys) {
+    const std::string expected = PlanProof(kind, nonce, text, key);
+    for (size_t at = 0; at < proofs.size(); at += kProofBytes)
+      if (IsSameProof(expected, proofs.substr(at, kProofBytes))) return key;
+  }
+  return std::nullopt;
+}
 
 shape::Shape ShapeIn(const config::Config& config) {
   return {static_cast<int>(config.cluster_shards), static_cast<int>(config.cluster_replicas_per_shard)};
@@ -136,8 +154,20 @@ const std::string& ShapeShell::Secret() const {
   return services_.config.cluster_join_secret.empty() ? secret_from_file_ : services_.config.cluster_join_secret;
 }
 
-std::string ShapeShell::Proof(std::string_view kind, std::string_view nonce, std::string_view text) const {
-  return ProofOf(fmt::format("{} {} {}{}", kind, nonce.size(), nonce, text), Secret());
+// A node with neither a join secret nor a password accepts the empty key, which every node has.
+std::vector<std::string> ShapeShell::JoinKeys() const {
+  if (!Secret().empty()) return {Secret()};
+  std::vector<std::string> keys = NodePasswordHashes(services_);
+  if (!NeedsPasswordToJoin(services_)) keys.insert(keys.begin(), "");
+  return keys;
+}
+
+bool ShapeShell::MayLogInAt(const shape::Address& address) const {
+  const auto is_there = [&](const cluster::NodeView* node) {
+    return !InHandshake(*node) && node->endpoint.ip == address.ip &&
+           (node->endpoint.port == address.port || node->endpoint.tls_port == address.port);
+  };
+  return logged_in_ms_.contains(address) || std::ranges::any_of(services_.cluster->core().all_nodes(), is_there);
 }
 
 shape::Local ShapeShell::Describe() const {
@@ -197,11 +227,11 @@ void ShapeShell::FetchFunctions(const shape::Address& address) {
 }
 
 void ShapeShell::WarnOfMissingSecret() {
-  const bool missing = agent_->active() && Secret().empty();
+  const bool missing = agent_->active() && Secret().empty() && !NeedsPasswordToJoin(services_);
   if (std::exchange(warned_of_secret_, missing) || !missing) return;
   log::Warning(
       "The declared shape has no join secret, so any node that reaches this cluster can join it and get its data. Set "
-      "cluster-join-secret");
+      "a password, or cluster-join-secret");
 }
 
 void ShapeShell::SaveIfChanged() {
@@ -289,21 +319,28 @@ void ShapeShell::DirectoryReplaced() {
 
 // ---- requests of other nodes ----
 
-ShapeShell::SignedReport ShapeShell::Serve(std::string_view request_text, std::string_view nonce,
-                                           std::string_view proof, const Session& session) {
+ShapeShell::SignedReport ShapeShell::Serve(Caller caller, std::string_view request_text, std::string_view nonce,
+                                           std::string_view proofs, const Session& session) {
+  const std::optional<std::string> key = KeyOfProofs("request", nonce, request_text, proofs,
+                                                     caller == Caller::kJoining ? JoinKeys() : std::vector{Secret()});
+  if (!key && caller == Caller::kJoining && NeedsPasswordToJoin(services_))
+    return {"ERR its password or its cluster-join-secret differs from this node's", {}, {}};
   shape::Request request;
   if (!FromText(request_text, request)) return {"ERR malformed request", {}, {}};
   if (!loaded_) return {"LOADING it is loading its data", {}, {}};
-  // This node sends its password when it connects back to the requester, so it requires the proof first.
-  if (IsSameProof(Proof("request", nonce, request_text), proof))
-    agent_->NoteCaller(loop_.now().mono_ms(), request, ParseNodeAddress(session.peer).host);
+  if (key) {
+    const auto address = agent_->NoteCaller(loop_.now().mono_ms(), request, ParseNodeAddress(session.peer).host);
+    const bool has_sent_password = caller == Caller::kLoggedIn && (!key->empty() || NeedsPasswordToJoin(services_));
+    if (address && has_sent_password) logged_in_ms_[*address] = loop_.now().mono_ms();
+  }
   const shape::Report report = agent_->Serve(Describe(), request, ParseNodeAddress(session.local).host);
   FollowAgent();
   const bool is_forming = agent_->active() && report.owners == 0;
   if (is_forming && std::exchange(saved_members_, report.members) != report.members)
     members_ticket_ = services_.cluster->RequestSave();
   const std::string text = ToText(report);
-  return {{}, text, Proof("report", nonce, text), is_forming ? members_ticket_ : SaveTicket()};
+  return {
+      {}, text, PlanProof("report", nonce, text, key.value_or(Secret())), is_forming ? members_ticket_ : SaveTicket()};
 }
 
 std::string ShapeShell::TakeStep(std::string_view request_text) {
@@ -358,10 +395,11 @@ void ShapeShell::ResolveSeeds() {
 
 std::unique_ptr<PeerCall> ShapeShell::CallAll(Calls calls, std::function<void(std::vector<PeerClient::Result>)> done) {
   std::vector<PeerClient::Request> requests;
-  for (auto& [address, command] : calls)
+  for (auto& [address, command, logs_in] : calls)
     requests.push_back({.peer = {.host = address.ip, .port = address.port, .tls = services_.config.tls_cluster},
                         .commands = {std::move(command)},
-                        .timeout_ms = kPlanRequestTimeoutMs});
+                        .timeout_ms = kPlanRequestTimeoutMs,
+                        .login = logs_in ? std::nullopt : std::optional<std::string>("")});
   return services_.peers.CallAll(std::move(requests), std::move(done));
 }
 
@@ -370,21 +408,37 @@ void ShapeShell::RequestReports(std::optional<shape::Seeds> seeds) {
   const std::vector<shape::Address> targets = agent_->BeginRound(Describe(), std::move(seeds));
   if (targets.empty()) return EndRound({});
   const std::string nonce = RandomId();
-  const std::string text = ToText(agent_->MakeRequest());
-  const PeerClient::Command command = {"CLUSTER", "SYNCPLAN", "REPORT", text, nonce, Proof("request", nonce, text)};
+  shape::Request request = agent_->MakeRequest();
+  const std::string text = ToText(request);
+  const PeerClient::Command report = {"CLUSTER", "SYNCPLAN", "REPORT",
+                                      text,      nonce,      PlanProof("request", nonce, text, Secret())};
+  request.verdict = {};  // it may be too long for a client that has not logged in
+  const std::vector<std::string> join_keys = JoinKeys();
+  PeerClient::Command join = {"CLUSTER", "SYNCJOIN", ToText(request), nonce, ""};
+  for (const std::string& key : join_keys) join.back() += PlanProof("request", nonce, join[2], key);
+
+  std::erase_if(logged_in_ms_,
+                [this](const auto& entry) { return loop_.now().mono_ms() - entry.second > kLoginKeptMs; });
+  const bool has_login = !services_.peers.LoginCommand().empty();
   Calls calls;
-  for (const shape::Address& target : targets) calls.emplace_back(target, command);
-  call_ = CallAll(std::move(calls), [this, targets, nonce](const auto& results) {
+  std::vector<bool> is_trusted;
+  for (const shape::Address& target : targets) {
+    is_trusted.push_back(MayLogInAt(target));
+    calls.push_back(is_trusted.back() || !has_login ? Call{target, report} : Call{target, join, /*logs_in=*/false});
+  }
+  call_ = CallAll(std::move(calls), [this, targets, nonce, is_trusted, join_keys](const auto& results) {
+    const std::vector secret = {Secret()};
     std::vector<shape::Answer> answers;
     for (size_t i = 0; i < results.size(); ++i) {
-      answers.push_back(ReadAnswer(results[i], nonce));
+      answers.push_back(ReadAnswer(results[i], nonce, is_trusted[i] ? secret : join_keys));
       answers.back().address = targets[i];
     }
     EndRound(answers);
   });
 }
 
-shape::Answer ShapeShell::ReadAnswer(const PeerClient::Result& result, std::string_view nonce) const {
+shape::Answer ShapeShell::ReadAnswer(const PeerClient::Result& result, std::string_view nonce,
+                                     std::span<const std::string> keys) const {
   shape::Answer answer;
   answer.problem = FailureOf(result);
   if (!answer.problem.empty()) return answer;
@@ -394,7 +448,7 @@ shape::Answer ShapeShell::ReadAnswer(const PeerClient::Result& result, std::stri
     answer.problem = "its report is malformed";
     return answer;
   }
-  answer.proven = IsSameProof(Proof("report", nonce, parts[0].text), parts[1].text);
+  answer.proven = KeyOfProofs("report", nonce, parts[0].text, parts[1].text, keys).has_value();
   answer.report = std::move(report);
   return answer;
 }

@@ -2,10 +2,14 @@
 // other nodes. They go to the client port, so the cluster bus stays as it is:
 //
 //   CLUSTER SYNCPLAN REPORT request nonce proof  ->  [report, proof]
+//   CLUSTER SYNCJOIN request nonce proofs        ->  [report, proof]
 //   CLUSTER SYNCPLAN STEP request                ->  +OK, or an error
 //   CLUSTER SYNCPLAN FUNCTIONS                   ->  [the code of each library]
 //
 // A proof is an HMAC-SHA256 of the nonce and the request or report, with the join secret as its key.
+//
+// Any server may answer at a seed, and must not get the password. SYNCJOIN therefore takes proofs in place of a login.
+// Without a join secret, their keys are the nodes' passwords (bus/passwords.h).
 //
 // The file is written in the background. Requests and replies that show a change wait for that. If the disk fails or
 // hangs, the node goes on without the file, because it must not hold up repairs. It then relies on the other nodes'.
@@ -15,6 +19,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -71,7 +76,8 @@ class ShapeShell {
     std::string error, text, proof;
     SaveTicket nodes_file = {};  // the report must not leave before this save
   };
-  SignedReport Serve(std::string_view request_text, std::string_view nonce, std::string_view proof,
+  enum class Caller : uint8_t { kLoggedIn, kJoining };
+  SignedReport Serve(Caller caller, std::string_view request_text, std::string_view nonce, std::string_view proofs,
                      const Session& session);
   std::string TakeStep(std::string_view request_text);
 
@@ -82,17 +88,24 @@ class ShapeShell {
   void FetchFunctions(const cluster::shape::Address& address);
   void WarnOfMissingSecret();
   const std::string& Secret() const;
-  std::string Proof(std::string_view kind, std::string_view nonce, std::string_view text) const;
+  std::vector<std::string> JoinKeys() const;
+  bool MayLogInAt(const cluster::shape::Address& address) const;
   void SaveIfChanged();
   void FollowAgent();
 
   void StartRound();
   void ResolveSeeds();
   void RequestReports(std::optional<cluster::shape::Seeds> seeds);
-  cluster::shape::Answer ReadAnswer(const PeerClient::Result& result, std::string_view nonce) const;
+  cluster::shape::Answer ReadAnswer(const PeerClient::Result& result, std::string_view nonce,
+                                    std::span<const std::string> keys) const;
   void EndRound(const std::vector<cluster::shape::Answer>& answers);
   void Rest();
-  using Calls = std::vector<std::pair<cluster::shape::Address, PeerClient::Command>>;
+  struct Call {
+    cluster::shape::Address address;
+    PeerClient::Command command;
+    bool logs_in = true;
+  };
+  using Calls = std::vector<Call>;
   std::unique_ptr<PeerCall> CallAll(Calls calls, std::function<void(std::vector<PeerClient::Result>)> done);
 
   EventLoop& loop_;
@@ -106,6 +119,7 @@ class ShapeShell {
   int64_t functions_failed_ms_ = 0;
   bool warned_of_secret_ = false;
   std::string secret_from_file_;
+  std::map<cluster::shape::Address, int64_t> logged_in_ms_;  // of other nodes that have lately logged in here
   bool loaded_ = false;
   cluster::shape::SavedState last_saved_;  // on disk, or on its way there
   bool save_fails_ = false;

@@ -4,6 +4,7 @@
 #include "server/acl/users.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/settings/settings_shell.h"
+#include "server/cluster/settings/shared_commands.h"
 #include "server/commands/admin/acl.h"
 #include "server/config/config.h"
 #include "server/execution/context.h"
@@ -29,14 +30,21 @@ void EndOutdatedClients(CommandContext& ctx, const ChangedUsers& changed) {
 
 void AclSetuser(CommandContext& ctx) {
   for (size_t i = 2; i < ctx.argv.size(); ++i) ctx.HideArgument(i);
+  if (shared::RunOnAllMembers(ctx)) return;
   acl::Users& users = ctx.services.users;
   const std::string error = users.Change(ctx.argv[2], ctx.argv.subspan(3));
   if (!error.empty()) return ctx.reply.Error("ERR " + error);
+  // The rules may not be applicable twice, so the result is repeated.
+  const std::string rules = users.Find(ctx.argv[2])->Text();
+  std::vector<std::string_view> result = {"ACL", "SETUSER", ctx.argv[2], "reset"};
+  result.append_range(protocol::SplitWords(rules, " "));
+  shared::RepeatOnAllMembers(ctx, result);
   EndOutdatedClients(ctx, {users.Find(ctx.argv[2])});
   ctx.reply.Ok();
 }
 
 void AclDeluser(CommandContext& ctx) {
+  if (shared::RunOnAllMembers(ctx)) return;
   acl::Users& users = ctx.services.users;
   const Argv names = ctx.argv.subspan(2);
   for (const std::string_view name : names)
@@ -46,6 +54,7 @@ void AclDeluser(CommandContext& ctx) {
     const auto user = users.Find(name);
     if (user != nullptr && users.Delete(name)) deleted.insert(user);
   }
+  shared::RepeatOnAllMembers(ctx, ctx.argv);
   EndOutdatedClients(ctx, deleted);
   ctx.reply.Integer(static_cast<int64_t>(deleted.size()));
 }
@@ -68,6 +77,7 @@ void AclLoad(CommandContext& ctx) {
 void AclSave(CommandContext& ctx) {
   if (ctx.config.aclfile.empty()) return ctx.reply.Error(kNoFile);
   FileWorker& file = ctx.services.small_files.users;
+  if (ctx.services.bus != nullptr) ctx.services.bus->settings().OnConfigurationWritten();
   file.Run(ctx.services.user_file.PrepareSave());
   ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }

@@ -2,6 +2,9 @@
 #include "server/base/one_line.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/databases.h"
+#include "server/cluster/settings/settings_shell.h"
+#include "server/cluster/settings/shared_changes.h"
+#include "server/cluster/settings/shared_commands.h"
 #include "server/cluster/shape/shape_shell.h"
 #include "server/commands/admin/config_info.h"
 #include "server/commands/admin/guard.h"
@@ -14,6 +17,7 @@
 #include "server/durability/durability.h"
 #include "server/execution/context.h"
 #include "server/execution/eviction.h"
+#include "server/execution/offload/slice_scheduler.h"
 #include "server/execution/reply_later.h"
 #include "server/execution/user_file.h"
 #include "server/memory/lazy_free.h"
@@ -55,12 +59,22 @@ void ReplyWhenAofIsOn(CommandContext& ctx) {
   ctx.services.durability.ReplyWhenAofExists(ctx, reply);
 }
 
+bool NamesOnlySharedOptions(const CommandContext& ctx) {
+  for (size_t i = 2; i < ctx.argv.size(); i += 2) {
+    const config::Option* option = ctx.services.options.Find(ctx.argv[i]);
+    if (option == nullptr || !shared::CanBeShared(*option)) return false;
+  }
+  return true;
+}
+
 void ConfigSet(CommandContext& ctx) {
   for (size_t i = 2; i + 1 < ctx.argv.size(); ++i) {  // a missing word may have shifted the pairs
     const config::Option* option = ctx.services.options.Find(ctx.argv[i]);
     if (option != nullptr && (option->flags & config::kSensitive) != 0) ctx.HideArgument(i + 1);
   }
   if (ctx.argv.size() % 2 != 0) return ctx.reply.Error(kSyntaxError);
+  const bool is_for_all = NamesOnlySharedOptions(ctx);
+  if (is_for_all && shared::RunOnAllMembers(ctx)) return;
   const config::Options::Caller caller{.local = IsLocal(ctx.session), .loading = ctx.services.durability.loading()};
   const std::vector<config::OptionWarning> known = config::OptionWarnings(ctx.services.config);
   const bool had_aof = ctx.services.config.appendonly;
@@ -69,6 +83,7 @@ void ConfigSet(CommandContext& ctx) {
   const uint64_t saves_before = count_saves();
   const std::string refusal = ctx.services.options.Set(ctx.argv.subspan(2), caller);
   if (!refusal.empty()) return ctx.reply.Error(refusal);
+  if (is_for_all) shared::RepeatOnAllMembers(ctx, ctx.argv);
   ctx.services.durability.FollowConfiguration();
   for (size_t i = 2; i + 1 < ctx.argv.size(); i += 2)
     if (const config::Option* option = ctx.services.options.Find(ctx.argv[i]); !option->InEffect())
@@ -81,18 +96,53 @@ void ConfigSet(CommandContext& ctx) {
   ReplyAfterFiles(ctx, {&files.shape, &files.shared_settings}, WriteOk);
 }
 
-void ConfigRewrite(CommandContext& ctx) {
-  Services& services = ctx.services;
+// Every node gets the CONFIG REWRITE of proxy-port, and one of them is enough.
+bool StoresTemporaryOptions(const CommandContext& ctx) {
+  if (!ctx.session.is_forwarded()) return ctx.session.via_primary_port;
+  const cluster::Core& core = ctx.services.bus->core();
+  return core.OwnerOf(0) == &core.me();
+}
+
+// The other nodes need no configuration file for that, and may be down.
+void StoreTemporaryOptions(CommandContext& ctx, FileWorker& file) {
+  SettingsShell& settings = ctx.services.bus->settings();
+  const auto build = [&settings](const shared::State& state, shared::Change& change) {
+    shared::StoreTemporaryOptions(state, settings.live_since(), change);
+    return Error();
+  };
+  shared::Change change;
+  shared::StoreTemporaryOptions(settings.state(), settings.live_since(), change);
+  if (change.bodies.empty() || !MayBlock(ctx)) {
+    if (!change.bodies.empty()) settings.Propose(build, nullptr);
+    return file.is_busy() ? ReplyAfterFiles(ctx, {&file}, WriteOkOrError) : ctx.reply.Ok();
+  }
+  const auto store = [&settings, build, pending = Defer(ctx, nullptr, Concerns::kSettings)](const Error& of_file) {
+    settings.Propose(build, [pending, of_file](const Error& error) {
+      pending.Finish([&](protocol::ReplyWriter& reply) { WriteOkOrError(reply, error ? error : of_file); });
+    });
+  };
+  file.is_busy() ? file.Await(store) : store({});
+}
+
+void StartRewrite(Services& services) {
   const cluster::shape::Shape shape =
       services.cluster != nullptr ? services.cluster->shape().agent().declaration().shape : cluster::shape::Shape();
   services.user_file.UpdateConfiguration();
-  FileWorker& file = services.small_files.configuration;
-  file.Run(services.options.PrepareRewrite(), [&services, shape](const Error& error) {
+  if (services.bus != nullptr) services.bus->settings().OnConfigurationWritten();
+  services.small_files.configuration.Run(services.options.PrepareRewrite(), [&services, shape](const Error& error) {
     if (error) return log::Warning("CONFIG REWRITE failed: {}", error.text());
     if (services.cluster != nullptr) services.cluster->shape().OnConfigRewritten(shape);
     log::Notice("CONFIG REWRITE executed with success.");
   });
-  ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
+}
+
+void ConfigRewrite(CommandContext& ctx) {
+  FileWorker& file = ctx.services.small_files.configuration;
+  const bool is_for_all = ctx.session.is_forwarded() || ctx.session.via_primary_port;
+  const bool needs_no_file = is_for_all && ctx.services.options.config_file().empty();
+  if (!needs_no_file) StartRewrite(ctx.services);
+  if (StoresTemporaryOptions(ctx)) return StoreTemporaryOptions(ctx, file);
+  needs_no_file ? ctx.reply.Ok() : ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }
 
 void ConfigResetstat(CommandContext& ctx) {

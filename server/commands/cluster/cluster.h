@@ -37,6 +37,7 @@ void SyncSlots(CommandContext& ctx, ClusterShell& shell);
 void Drain(CommandContext& ctx, ClusterShell& shell);
 void Plan(CommandContext& ctx, ClusterShell& shell);
 void SyncPlan(CommandContext& ctx, ClusterShell& shell);
+void SyncJoin(CommandContext& ctx, ClusterShell& shell);
 
 void Forward(CommandContext& ctx, ClusterShell& shell);
 

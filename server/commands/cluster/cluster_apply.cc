@@ -2,63 +2,22 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <memory>
 
-#include "server/clients/clients.h"
 #include "server/cluster/cluster_shell.h"
 #include "server/cluster/settings/settings_shell.h"
+#include "server/cluster/settings/shared_changes.h"
+#include "server/cluster/settings/shared_commands.h"
 #include "server/commands/cluster/cluster.h"
-#include "server/commands/cluster/shared_changes.h"
 #include "server/commands/data.h"
 #include "server/commands/help.h"
 #include "server/config/options.h"
-#include "server/execution/permissions.h"
 #include "server/execution/reply_later.h"
-#include "server/execution/server_state.h"
 #include "server/rows/command_table.h"
 
 namespace tessera::cluster_commands {
 namespace {
 
-// A client may need the permission for a command that rename-command has disabled.
-const CommandRow& RowOf(const Services& services, Argv command) { return *services.commands.FindInLog(command).row; }
-
-// Replies and returns false unless the client may run the command.
-bool RequirePermission(CommandContext& ctx, const std::vector<std::string_view>& command) {
-  const std::string refusal = ctx.services.permissions.Refusal(ctx.session, RowOf(ctx.services, command), command,
-                                                               ctx.session.db, Permissions::Context::kNone);
-  if (!refusal.empty()) ctx.reply.Error(refusal);
-  return refusal.empty();
-}
-
-// The client needs the permission for `command`. `build` gets that command, and fills in the reply for a success.
-using BuildWithReply = std::function<Error(Argv command, const shared::State&, shared::Change&, protocol::Reply&)>;
-void ProposeAndReply(CommandContext& ctx, ClusterShell& shell, const std::vector<std::string_view>& command,
-                     BuildWithReply build) {
-  using Type = protocol::Reply::Type;
-  if (!RequirePermission(ctx, command)) return;
-  const auto reply = std::make_shared<protocol::Reply>();
-  const Concerns concerns = RowOf(ctx.services, command).has(kWrite) ? Concerns::kDataset : Concerns::kSettings;
-  shell.settings().Propose(
-      [&services = ctx.services, id = ctx.session.id, reply, build = std::move(build),
-       arguments = std::vector<std::string>(command.begin(), command.end())](const shared::State& state,
-                                                                             shared::Change& change) -> Error {
-        // This node may have learned only now that the client's user was deleted or restricted.
-        const std::vector<std::string_view> argv(arguments.begin(), arguments.end());
-        const Session* client = services.clients.Find(id);
-        if (client == nullptr || !services.permissions.Allows(*client, RowOf(services, argv), argv))
-          return "NOPERM The user has lost the permission for this change";
-        *reply = {.type = Type::kSimple};
-        return build(argv, state, change, *reply);
-      },
-      [reply, pending = Defer(ctx, nullptr, concerns)](const Error& error) {
-        pending.Finish([&](protocol::ReplyWriter& out) {
-          if (error) return out.Error(error.text());
-          if (reply->type == Type::kInteger) return out.Integer(reply->integer);
-          reply->type == Type::kBulk ? out.Bulk(reply->text) : out.Ok();
-        });
-      });
-}
+using shared::RequirePermission;
 
 void ReplyWithValue(protocol::ReplyWriter& reply, shared::Kind kind, std::string_view name, const std::string& body,
                     bool with_secrets) {
@@ -68,15 +27,19 @@ void ReplyWithValue(protocol::ReplyWriter& reply, shared::Kind kind, std::string
   reply.Bulk(body);
 }
 
-void ReplyWithEntries(protocol::ReplyWriter& reply, const shared::Entries& entries,
+void ReplyWithEntries(protocol::ReplyWriter& reply, const SettingsShell& settings,
                       const SettingsShell::Lacking& lacking, bool with_secrets) {
+  const shared::Entries& entries = settings.state().entries;
   const auto at = reply.Defer();
   int64_t count = 0;
-  for (const auto& [name, entry] : entries) {
+  for (const auto& listed : entries) {
+    const std::string& name = listed.first;
+    const shared::Entry* in_force = shared::InForce(entries, listed, settings.live_since());
     const auto* kind = std::ranges::find(shared::kKindNames, name[0], &shared::KindName::kind);
-    if (kind == std::end(shared::kKindNames)) continue;
+    if (kind == std::end(shared::kKindNames) || in_force == nullptr) continue;
+    const shared::Entry& entry = *in_force;
     ++count;
-    reply.Map(6);
+    reply.Map(7);
     reply.Bulk("kind");
     reply.Bulk(kind->name);
     reply.Bulk("name");
@@ -92,13 +55,15 @@ void ReplyWithEntries(protocol::ReplyWriter& reply, const shared::Entries& entri
     reply.Array(nodes == lacking.end() ? 0 : std::ssize(nodes->second));
     if (nodes != lacking.end())
       for (const std::string& node : nodes->second) reply.Bulk(node);
+    reply.Bulk("temporary");
+    reply.Integer(in_force == &listed.second && shared::IsTemporary(entries, listed) ? 1 : 0);
   }
   reply.EndArray(at, count);
 }
 
 }  // namespace
 
-void ApplyEverywhere(CommandContext& ctx, ClusterShell& shell) {
+void ApplyEverywhere(CommandContext& ctx, ClusterShell& /*shell*/) {
   const CommandTable& commands = ctx.services.commands;
   const Argv inner = ctx.argv.subspan(2);
   const CommandTable::Result found = commands.Find(inner);
@@ -111,13 +76,8 @@ void ApplyEverywhere(CommandContext& ctx, ClusterShell& shell) {
   const int64_t arity = found.row->arity;
   if (arity > 0 ? std::ssize(inner) != arity : std::ssize(inner) < -arity)
     return ctx.reply.Error(commands.ArityError(*found.row));
-  ProposeAndReply(ctx, shell, {inner.begin(), inner.end()},
-                  [&services = ctx.services, build, writes = found.row->has(kWrite)](
-                      Argv argv, const shared::State& state, shared::Change& change, protocol::Reply& reply) -> Error {
-                    if (writes && services.server_state.is_loading())
-                      return "LOADING Redis is loading the dataset in memory";
-                    return build({services, argv, state, change, reply});
-                  });
+  // proxy-port refuses CLUSTER, so a forwarded client has sent only the inner command.
+  shared::RunOnAllNodes(ctx, *found.row, inner, /*as_one_server=*/ctx.session.is_forwarded());
 }
 
 void Shared(CommandContext& ctx, ClusterShell& shell) {
@@ -127,13 +87,11 @@ void Shared(CommandContext& ctx, ClusterShell& shell) {
     return;
   shell.settings().FindLacking([&shell, with_secrets, pending = Defer(ctx, nullptr, Concerns::kSettings)](
                                    const SettingsShell::Lacking& lacking) {
-    pending.Finish([&](protocol::ReplyWriter& out) {
-      ReplyWithEntries(out, shell.settings().state().entries, lacking, with_secrets);
-    });
+    pending.Finish([&](protocol::ReplyWriter& out) { ReplyWithEntries(out, shell.settings(), lacking, with_secrets); });
   });
 }
 
-void Unshare(CommandContext& ctx, ClusterShell& shell) {
+void Unshare(CommandContext& ctx, ClusterShell& /*shell*/) {
   const auto* kind = std::ranges::find_if(shared::kKindNames, [&](const shared::KindName& one) {
     return protocol::EqualsIgnoreCase(one.name, ctx.argv[2]);
   });
@@ -147,13 +105,14 @@ void Unshare(CommandContext& ctx, ClusterShell& shell) {
   if (const config::Option* option = ctx.services.options.Find(name);
       option != nullptr && kind->kind == shared::kOption)
     name = option->name;
-  ProposeAndReply(ctx, shell, command,
-                  [entry = shared::EntryName(kind->kind, name)](Argv, const shared::State& state,
-                                                                shared::Change& change, protocol::Reply& reply) {
-                    reply = {.type = protocol::Reply::Type::kInteger, .integer = state.entries.contains(entry) ? 1 : 0};
-                    if (reply.integer != 0) change.bodies[entry] = std::nullopt;
-                    return Error();
-                  });
+  shared::ProposeAndReply(ctx, command,
+                          [entry = shared::EntryName(kind->kind, name)](
+                              Argv, const shared::State& state, shared::Change& change, protocol::Reply& reply) {
+                            reply = {.type = protocol::Reply::Type::kInteger,
+                                     .integer = state.entries.contains(entry) ? 1 : 0};
+                            if (reply.integer != 0) change.bodies[entry] = std::nullopt;
+                            return Error();
+                          });
 }
 
 void SyncShared(CommandContext& ctx, ClusterShell& shell) {

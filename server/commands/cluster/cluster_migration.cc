@@ -80,7 +80,7 @@ std::string ReadRanges(Argv argv, size_t& at, SlotSet& slots) {
   return at == begin ? std::string(kSyntaxError) : std::string();
 }
 
-std::string ReadGroups(Argv argv, const cluster::Core& core, std::vector<Group>& groups) {
+std::string ReadGroups(Argv argv, ClusterShell& shell, std::vector<Group>& groups) {
   SlotSet all;
   for (size_t at = 2; at < argv.size();) {
     // valkey-cli 9 sends the NUL behind the word too.
@@ -90,9 +90,11 @@ std::string ReadGroups(Argv argv, const cluster::Core& core, std::vector<Group>&
     if (at + 1 >= argv.size() || !EqualsIgnoreCase(argv[at], "NODE")) return std::string(kSyntaxError);
     const std::string_view id = argv[at + 1];
     if (id.size() != cluster::NodeId::kLength) return fmt::format("ERR Invalid node name: {}", id);
-    group.target = core.Find(id);
+    group.target = shell.Run([id](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+      return core.FindNamed(now_ms, id, effects);
+    });
     if (group.target == nullptr) return fmt::format("ERR Unknown node name: {}", id);
-    if (group.target->id == core.self()) return "ERR Target node can not be this node.";
+    if (group.target->id == shell.core().self()) return "ERR Target node can not be this node.";
     if ((all & group.slots).any()) return "ERR Slot ranges in migrations overlap";
     all |= group.slots;
     groups.push_back(group);
@@ -303,7 +305,7 @@ void MigrateSlots(CommandContext& ctx, ClusterShell& shell) {
   HideCredentials(ctx);  // of Valkey 9.2, which are refused here
   if (!shell.core().me().is(cluster::kPrimary)) return ctx.reply.Error(kOnlyOnPrimaries);
   std::vector<Group> groups;
-  if (std::string error = ReadGroups(ctx.argv, shell.core(), groups); !error.empty()) return ctx.reply.Error(error);
+  if (std::string error = ReadGroups(ctx.argv, shell, groups); !error.empty()) return ctx.reply.Error(error);
   for (const Group& group : groups)
     if (std::string error = RefusalToSend(group.slots, shell); !error.empty()) return ctx.reply.Error(error);
   for (const Group& group : groups) shell.exports().Begin(group.slots, *group.target, ctx.session.name);

@@ -60,6 +60,20 @@ void ReplyToDrain(protocol::ReplyWriter& reply, ClusterShell& shell, const std::
   reply.SimpleString("DRAINING " + OneLine(detail));
 }
 
+void ReplyWithReport(CommandContext& ctx, ClusterShell& shell, ShapeShell::Caller caller, Argv arguments) {
+  const ShapeShell::SignedReport report =
+      shell.shape().Serve(caller, arguments[0], arguments[1], arguments[2], ctx.session);
+  if (!report.error.empty()) return ctx.reply.Error(report.error);
+  const auto reply = [report](Session& client, const persistence::Status& status) {
+    if (!status.ok()) return client.reply.Error("ERR error saving the cluster node config: " + status.reason());
+    client.reply.Array(2);
+    client.reply.Bulk(report.text);
+    client.reply.Bulk(report.proof);
+  };
+  shell.save_waits().ReplyWhenSaved(ctx, MayBlock(ctx), report.nodes_file, reply,
+                                    [&file = ctx.services.small_files.shape] { return file.is_settled(); });
+}
+
 }  // namespace
 
 void Drain(CommandContext& ctx, ClusterShell& shell) {
@@ -94,16 +108,12 @@ void SyncPlan(CommandContext& ctx, ClusterShell& shell) {
   if (!step && !(ctx.argv.size() == 6 && EqualsIgnoreCase(ctx.argv[2], "REPORT"))) return RefuseSubcommandSyntax(ctx);
   ctx.PropagateNothing();
   if (step) return OkAfterSave(ctx, shell.shape().TakeStep(ctx.argv[3]));
-  const ShapeShell::SignedReport report = shell.shape().Serve(ctx.argv[3], ctx.argv[4], ctx.argv[5], ctx.session);
-  if (!report.error.empty()) return ctx.reply.Error(report.error);
-  const auto reply = [report](Session& client, const persistence::Status& status) {
-    if (!status.ok()) return client.reply.Error("ERR error saving the cluster node config: " + status.reason());
-    client.reply.Array(2);
-    client.reply.Bulk(report.text);
-    client.reply.Bulk(report.proof);
-  };
-  shell.save_waits().ReplyWhenSaved(ctx, MayBlock(ctx), report.nodes_file, reply,
-                                    [&file = ctx.services.small_files.shape] { return file.is_settled(); });
+  ReplyWithReport(ctx, shell, ShapeShell::Caller::kLoggedIn, ctx.argv.subspan(3));
+}
+
+void SyncJoin(CommandContext& ctx, ClusterShell& shell) {
+  ctx.PropagateNothing();
+  ReplyWithReport(ctx, shell, ShapeShell::Caller::kJoining, ctx.argv.subspan(2));
 }
 
 }  // namespace tessera::cluster_commands

@@ -31,9 +31,12 @@ using protocol::ArgReader;
 constexpr std::string_view kWrongPass = "WRONGPASS invalid username-password pair or user is disabled.";
 
 // proxy-port forwards requests under the user's name, which this login lacks. Hashes hide the time of the comparison.
-bool IsSupervisorLogin(const Session& session, std::string_view user, std::string_view password) {
-  return user == config::kSupervisorUser && config::HasSupervisor() && !session.sees_one_server() &&
-         config::PasswordHash(std::string(password)) == config::PasswordHash(std::string(config::SupervisorPassword()));
+bool IsLoginOfOwnProgram(const CommandContext& ctx, std::string_view user, std::string_view password) {
+  const std::string expected(user == config::kSupervisorUser ? config::SupervisorPassword()
+                             : user == "health check"        ? ctx.config.health_password
+                                                             : std::string_view());
+  return !expected.empty() && !ctx.session.sees_one_server() &&
+         config::PasswordHash(std::string(password)) == config::PasswordHash(expected);
 }
 
 void Auth(CommandContext& ctx) {
@@ -47,7 +50,7 @@ void Auth(CommandContext& ctx) {
     ctx.session.user = acl::User::Unjudged();
     return ctx.reply.Ok();
   }
-  if (named && IsSupervisorLogin(ctx.session, ctx.argv[1], ctx.argv[2])) {
+  if (named && IsLoginOfOwnProgram(ctx, ctx.argv[1], ctx.argv[2])) {
     ctx.session.authenticated = true;
     ctx.session.user = acl::User::Unjudged();
     return ctx.reply.Ok();

@@ -31,7 +31,9 @@ std::string SettingsLine(std::initializer_list<std::string_view> words) {
 std::string SettingsText(const std::vector<Reply>& entries) {
   std::string login, others, deletions;
   for (const Reply& entry : entries) {
-    if (entry.elements.size() < 6) continue;
+    constexpr size_t kTemporary = 13;
+    if (entry.elements.size() < 6 || (entry.elements.size() > kTemporary && entry.elements[kTemporary].integer != 0))
+      continue;
     const std::string &kind = entry.elements[1].text, &name = entry.elements[3].text, &value = entry.elements[5].text;
     if (kind == "option" && (name == "requirepass" || name == "masteruser" || name == "masterauth")) {
       login += SettingsLine({name, value});  // the nodes can only change them together
@@ -105,6 +107,11 @@ Error BackedUpSettings::Restore(RestoreTarget& target, Progress& progress, Repor
   for (const std::string& failure : failures) progress.Note(failure);
   if (!failures.empty()) return "the data is restored, but not the users or options named above";
   report.Line("Restored the shared users and options");
+  const auto sets_password = [](const Command& command) {
+    return command[4] == "default" || (command[2] == "CONFIG" && std::ranges::contains(command, "requirepass"));
+  };
+  if (std::ranges::any_of(commands_, sets_password))
+    progress.Note("the target now has the password of the backup's source. --without-settings keeps a target's own");
   return {};
 }
 

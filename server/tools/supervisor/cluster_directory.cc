@@ -33,6 +33,7 @@ std::string ClusterDirectory::SecretPath() const { return JoinPath(path_, "run.s
 std::string ClusterDirectory::NodePath(int number) const { return JoinPath(path_, NameOfNode(number)); }
 
 Error ClusterDirectory::Open() {
+  live_since_ = SharedSettings().stamp.version + 1;
   std::error_code failure;
   std::filesystem::create_directories(path_, failure);
   if (failure) return fmt::format("cannot create {}: {}", path_, failure.message());
@@ -147,10 +148,15 @@ std::optional<cluster::shape::Shape> ClusterDirectory::DeclaredShape() const {
   return saved.declaration.shape;
 }
 
-std::optional<std::string> ClusterDirectory::SharedOption(std::string_view name) const {
+cluster::settings::State ClusterDirectory::SharedSettings() const {
   cluster::settings::Saved saved;
-  if (!Decode(ReadNodeFile(1, fmt::format("{}.shared", kClusterConfigFile)), saved)) return std::nullopt;
-  const std::string* value = shared::BodyOf(saved.state.entries, shared::kOption, name);
+  return Decode(ReadNodeFile(1, fmt::format("{}.shared", kClusterConfigFile)), saved) ? saved.state
+                                                                                      : cluster::settings::State();
+}
+
+std::optional<std::string> ClusterDirectory::SharedOption(std::string_view name) const {
+  const cluster::settings::State state = SharedSettings();
+  const std::string* value = shared::OptionInForce(state.entries, name, live_since_);
   return value != nullptr ? std::optional(*value) : std::nullopt;
 }
 

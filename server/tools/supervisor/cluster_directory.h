@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 
+#include "cluster/settings/state.h"
 #include "cluster/shape/messages.h"
 #include "persistence/files/posix_file_system.h"
 #include "protocol/error.h"
@@ -53,11 +54,13 @@ class ClusterDirectory {
   std::optional<std::string> SharedOption(std::string_view name) const;
 
  private:
+  cluster::settings::State SharedSettings() const;
   Error RefuseOtherData() const;
   Error SyncAllFiles() const;
   Error DeleteRemovedNode() const;
 
   const std::string path_;
+  uint64_t live_since_ = 0;  // the temporary options of earlier runs have ended
   persistence::PosixFileSystem files_;
   std::unique_ptr<persistence::FileLock> lock_;
 };

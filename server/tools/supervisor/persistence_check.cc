@@ -41,9 +41,6 @@ Error CheckPersistence(const Setup& setup, const ClusterDirectory& directory) {
   // In these cases the nodes would start without their keys, and a surplus node would be deleted with its files.
   if (uses_aof ? saved.aof_has_other_name : saved.rdb_has_other_name)
     return "the nodes' files have other names. Use the earlier values of appenddirname, appendfilename and dbfilename";
-  if (!uses_aof && !appendonly && saved.has_aof)
-    return "the nodes would not load their append-only files. Start with appendonly yes, and send CONFIG SET "
-           "appendonly no";
   // The new owner of a slot would have its keys only in memory until its next snapshot.
   if (!uses_aof && (has_save_points || saved.has_aof || saved.has_rdb) && before != setup.shape && before.shards != 0)
     return "the number of shards or replicas can change only with the append-only file. Start with appendonly yes";

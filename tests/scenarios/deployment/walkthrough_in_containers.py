@@ -96,7 +96,7 @@ def test_entrypoint_starts_like_the_official_one(options):
         contains(engine("exec", name("entry"), "tessera-health"), "PONG", what)
         equal(engine("exec", name("entry"), "tessera-health", "ready").strip(), "ready", what)
         with Client(port) as client:
-            equal(client.ok("CONFIG", "GET", "protected-mode"), [b"protected-mode", b"no"])
+            equal(client.ok("CONFIG", "GET", "protected-mode"), [b"protected-mode", b"auto"])
             equal(client.ok("SET", "k", "v"), b"OK")
         engine("stop", name("entry"), timeout_s=120)
         equal(engine.state(name("entry"))["ExitCode"], 0, what)
@@ -191,7 +191,7 @@ def test_protected_mode_is_off(options):
         engine.run("-d", "--name", name("entry"), "--net", "host", *flags, image(options), "--port", port)
         wait_for(port, str(flags))
         with Client(port) as client:
-            equal(client.ok("CONFIG", "GET", "protected-mode"), [b"protected-mode", b"no"], str(flags))
+            equal(client.ok("CONFIG", "GET", "protected-mode"), [b"protected-mode", b"auto"], str(flags))
             equal(client.ok("CONFIG", "GET", "maxclients"), [b"maxclients", maxclients], str(flags))
         engine("rm", "-f", "-v", name("entry"))
 

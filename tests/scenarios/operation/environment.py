@@ -167,7 +167,8 @@ def test_variables_set_their_options(options):
     tls = {"REDIS_TLS_ENABLED": "true"}
     replica = {"VALKEY_REPLICATION_MODE": "replica", "VALKEY_PRIMARY_HOST": "primary", "VALKEY_PASSWORD": "own"}
     for variables, expected in (
-        ({}, {"protected-mode": "no", "shutdown-timeout": "7", "appendonly": "no"}),
+        ({"KUBERNETES_SERVICE_HOST": "10.0.0.1"}, {"protected-mode": "no"}),
+        ({"KUBERNETES_SERVICE_HOST": ""}, {"protected-mode": "auto", "shutdown-timeout": "7", "appendonly": "no"}),
         ({"REDIS_RDB_POLICY": "900#1 60#10000"}, {"save": "900 1 60 10000"}),
         ({"REDIS_RDB_POLICY_DISABLED": "yes"}, {"save": ""}),
         ({"REDIS_ARGS": "--save 60 1 --save 10 5"}, {"save": "60 1 10 5"}),

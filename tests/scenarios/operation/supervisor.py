@@ -294,9 +294,10 @@ def test_snapshots_alone_do_not_allow_a_change(options):
 def test_a_start_that_would_not_load_the_data_is_refused(options):
     cluster = Supervisor(options)
     cluster.start("--maxmemory", "100mb", "--shards", 1, "--slowlog-log-slower-than", -1).wait_for_shape(1)
+    write_data(cluster.connect())
     cluster.stop()
-    cluster.start("--shards", 1, "--appendonly", "no").ends_with(1, "would not load their append-only files")
     cluster.start("--shards", 1, "--appenddirname", "other").ends_with(1, "have other names")
+    check_data(cluster.start("--shards", 1, "--appendonly", "no").connect())
 
 
 def test_a_cluster_that_cannot_start_reports_why(options):

@@ -1,4 +1,4 @@
-#include "server/commands/cluster/shared_changes.h"
+#include "server/cluster/settings/shared_changes.h"
 
 #include <fmt/format.h>
 
@@ -58,13 +58,42 @@ Error DeleteUsers(const Draft& draft) {
   return {};
 }
 
+void RemoveTemporaryMarks(const State& state, std::string_view option, Change& change) {
+  for (const Kind kind : {kTemporary, kStored})
+    if (BodyOf(state.entries, kind, option) != nullptr) change.bodies[EntryName(kind, option)] = std::nullopt;
+}
+
+// Passwords are always stored, so that no restart opens a server.
+void PutOption(const Draft& draft, const config::Option& option, std::string value) {
+  RemoveTemporaryMarks(draft.state, option.name, draft.change);
+  if (draft.as_one_server && (option.flags & config::kSensitive) == 0) {
+    Put(draft, kTemporary, option.name, {});
+    if (const std::string* stored = OptionInForce(draft.state.entries, option.name, kNothingIsLive))
+      Put(draft, kStored, option.name, *stored);
+  }
+  Put(draft, kOption, option.name, std::move(value));
+}
+
+// Otherwise a node that has a masterauth would not log in with a new requirepass.
+void AddMasterauth(const config::Options& options, std::vector<std::string_view>& pairs) {
+  const auto value_of = [&](std::string_view name) -> std::optional<std::string_view> {
+    for (size_t i = 0; i + 1 < pairs.size(); i += 2)
+      if (options.Find(pairs[i]) == options.Find(name)) return pairs[i + 1];
+    return std::nullopt;
+  };
+  const std::string_view user = value_of("masteruser").value_or(options.config().masteruser);
+  const std::optional<std::string_view> password = value_of("requirepass");
+  if (password && !value_of("masterauth") && pairs.size() % 2 == 0 && (user.empty() || user == "default"))
+    pairs.insert(pairs.end(), {"masterauth", *password});
+}
+
 Error SetOptions(const Draft& draft) {
   config::Options& options = draft.services.options;
-  const auto pairs = draft.argv.subspan(2);
+  std::vector<std::string_view> pairs(draft.argv.begin() + 2, draft.argv.end());
+  if (draft.as_one_server) AddMasterauth(options, pairs);
   for (size_t i = 0; i < pairs.size(); i += 2) {
     const config::Option* option = options.Find(pairs[i]);
-    if (option == nullptr || (option->flags & (config::kNodeLocal | config::kImmutable | config::kProtected)) == 0)
-      continue;
+    if (option == nullptr || CanBeShared(*option)) continue;
     if (option->name == "cluster-shards" || option->name == "cluster-replicas-per-shard")
       return fmt::format("ERR the option '{}' spreads by itself. Use CONFIG SET without CLUSTER APPLY", option->name);
     return fmt::format("ERR the option '{}' belongs to one node, and cannot be shared", option->name);
@@ -77,7 +106,7 @@ Error SetOptions(const Draft& draft) {
     // A share of the memory must stay one. Other values are made complete, because some set only a part of an option.
     if (!value.ends_with('%')) {
       config::Config config = options.config();
-      if (const std::string* before = BodyOf(draft.state.entries, kOption, option.name))
+      if (const std::string* before = OptionInForce(draft.state.entries, option.name, draft.live_since))
         config::SetOptionFromText(config, option, *before, ignored);
       config::SetOptionFromText(config, option, value, ignored);
       value = config::OptionText(config, option);
@@ -89,7 +118,7 @@ Error SetOptions(const Draft& draft) {
         Put(draft, kUser, "default", user->Text());
       }
     }
-    Put(draft, kOption, option.name, std::move(value));
+    PutOption(draft, option, std::move(value));
   }
   return {};
 }
@@ -196,6 +225,16 @@ constexpr SharedCommand kSharedCommands[] = {
     {"function|flush", FlushLibraries}, {"script|load", LoadScript},        {"script|flush", FlushSharedScripts}};
 
 }  // namespace
+
+bool CanBeShared(const config::Option& option) {
+  return (option.flags & (config::kNodeLocal | config::kImmutable | config::kProtected)) == 0;
+}
+
+void StoreTemporaryOptions(const State& state, uint64_t live_since, Change& change) {
+  for (const auto& entry : state.entries)
+    if (entry.second.version >= live_since && IsTemporary(state.entries, entry))
+      RemoveTemporaryMarks(state, OwnName(entry.first), change);
+}
 
 Builder FindBuilder(std::string_view command) {
   const auto* found = std::ranges::find(kSharedCommands, command, &SharedCommand::name);
