@@ -135,6 +135,8 @@ Parts::~Parts() {
   types.Stop();
 }
 
+bool Parts::awaits_settings() const { return bus != nullptr && bus->catching_up(); }
+
 Error Parts::JoinGroup() {
   if (unstarted_bus_ == nullptr) unstarted_bus_ = std::make_unique<ClusterShell>(loop, files_, services, stream);
   if (Error error = unstarted_bus_->Start()) return error;

@@ -141,6 +141,7 @@ struct Parts : private ServerState {
   void ListBufferHolders(BufferHolders& holders);
 
   bool is_replica() const override;
+  bool awaits_settings() const override;
   bool is_idle_member() const override;
   bool starts_as_replica() const override;
   bool is_loading() const override;

@@ -468,6 +468,7 @@ std::optional<LoadFault> LoadConfig(Options& options, const CommandLine& command
     options.set_config_file(path);
     if ((fault = loader.LoadFile(path, path))) return fault;
   }
+  options.NoteEndOfFile();
   int newlines = loader.NewlinesRead();
   if (command_line.from_stdin && hooks.read_stdin) {
     const std::string text = hooks.read_stdin();

@@ -151,6 +151,11 @@ std::string Options::Set(std::span<const std::string_view> pairs, const Caller& 
   return {};
 }
 
+void Options::NoteStated(const Option& option) {
+  stated_[std::string(option.name)] = OptionText(config_, option);
+  if (has_read_file_) overriding_.insert(option.name);
+}
+
 bool Options::IsSensitive(std::string_view name) {
   const Option* option = FindOption(name);
   return option != nullptr && (option->flags & kSensitive) != 0;

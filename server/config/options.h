@@ -5,6 +5,7 @@
 #include <functional>
 #include <initializer_list>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -75,7 +76,10 @@ class Options {
   // The values that the start was given, for the options that some line or variable has named.
   using Texts = std::map<std::string, std::string, std::less<>>;
   const Texts& stated() const { return stated_; }
-  void NoteStated(const Option& option) { stated_[std::string(option.name)] = OptionText(config_, option); }
+  void NoteStated(const Option& option);
+  // What is stated from now on, such as the command line, overrides the configuration file.
+  void NoteEndOfFile() { has_read_file_ = true; }
+  bool OverridesFile(std::string_view name) const { return overriding_.contains(name); }
 
   // CONFIG REWRITE. The returned function replaces the file atomically and durably with the values of this moment, on
   // any thread. It calls `progress` between its two syncs, and returns the error reply.
@@ -113,6 +117,8 @@ class Options {
   std::function<void(std::string_view)> observer_;
   std::string config_file_;
   Texts stated_;
+  std::set<std::string_view> overriding_;
+  bool has_read_file_ = false;
   std::vector<std::string> invalid_, built_in_modules_;
   std::vector<UserLine> external_users_;
   std::vector<Subscription> subscriptions_;

@@ -49,6 +49,7 @@ int64_t Eviction::TimeLimitUs() const {
 bool Eviction::Applies() const {
   const config::Config& config = services_.config;
   if (limit() == 0 || config.import_mode || services_.server_state.is_loading()) return false;
+  if (services_.server_state.awaits_settings()) return false;
   // A node of a cluster is a replica before it connects to its primary.
   const bool is_replica = services_.server_state.is_replica() || services_.server_state.starts_as_replica();
   if (is_replica && config.replica_ignore_maxmemory) return false;

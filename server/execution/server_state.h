@@ -11,10 +11,11 @@ class Session;
 class ServerState {
  public:
   virtual ~ServerState() = default;
-  virtual bool is_replica() const = 0;                   // follows a primary
-  virtual bool is_idle_member() const { return false; }  // of a failover group: it is not the serving primary
-  virtual bool starts_as_replica() const = 0;            // will follow one once its own files are loaded
-  virtual bool is_loading() const = 0;                   // its own files, or its primary's dataset
+  virtual bool is_replica() const = 0;                    // follows a primary
+  virtual bool is_idle_member() const { return false; }   // of a failover group: it is not the serving primary
+  virtual bool awaits_settings() const { return false; }  // its options may not be the shared ones yet
+  virtual bool starts_as_replica() const = 0;             // will follow one once its own files are loaded
+  virtual bool is_loading() const = 0;                    // its own files, or its primary's dataset
   virtual bool is_shutting_down() const = 0;
   // The replication id under which other nodes know this dataset. Empty if none does.
   virtual std::string_view known_as() const = 0;

@@ -46,11 +46,15 @@ UserFile::UserFile(config::Options& options, persistence::FileSystem& files, acl
   });
 }
 
-std::string UserFile::Load(const std::function<bool(std::string_view name)>& stays) {
+std::string UserFile::Read(acl::Users& users, const std::function<bool(std::string_view name)>& stays) const {
   const std::string& path = options_.config().aclfile;
   const auto text = persistence::ReadFile(files_, path);
   if (!text.ok()) return fmt::format("Error loading ACLs, opening file '{}': {}", path, text.status().reason());
-  std::string error = users_.Replace(*text, path, options_.config().requirepass, stays);
+  return users.Replace(*text, path, options_.config().requirepass, stays);
+}
+
+std::string UserFile::Load(const std::function<bool(std::string_view name)>& stays) {
+  std::string error = Read(users_, stays);
   if (error.empty()) WarnIfPasswordIsOverridden(options_.config(), users_);
   return error;
 }

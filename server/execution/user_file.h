@@ -28,6 +28,8 @@ class UserFile {
   // Returns an error text, or nothing when all went well. Otherwise all is as it was.
   // `stays`: see acl::Users::Replace.
   std::string Load(const std::function<bool(std::string_view name)>& stays = nullptr);
+  // The same for other users than the server's.
+  std::string Read(acl::Users& users, const std::function<bool(std::string_view name)>& stays = nullptr) const;
   // The job writes the users of this moment, and returns the error reply of ACL SAVE.
   FileWorker::Job PrepareSave() const;
   // Before the configuration is written: puts the users into it that have to be there.

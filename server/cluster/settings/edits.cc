@@ -1,7 +1,10 @@
 #include "server/cluster/settings/edits.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <ranges>
+#include <span>
 #include <vector>
 
 #include "server/cluster/settings/shared_changes.h"
@@ -13,18 +16,23 @@ namespace {
 
 constexpr std::string_view kRecordPrefix = "configured ";
 constexpr std::string_view kUnnamed = "-";
+constexpr size_t kDigestDigits = 16;
 constexpr std::string_view kRequirepassEntry = "orequirepass", kDefaultUserEntry = "udefault";
 
 std::string RecordName(std::string_view entry) { return std::string(kRecordPrefix).append(entry); }
 
 std::string DigestOfValue(const std::optional<std::string>& value) {
-  constexpr size_t kDigits = 16;
-  return value ? config::PasswordHash(*value).substr(0, kDigits) : std::string(kUnnamed);
+  return value ? config::PasswordHash(*value).substr(0, kDigestDigits) : std::string(kUnnamed);
 }
 
 std::optional<std::string> ValueIn(const ConfigurationEdits::Values& values, std::string_view entry) {
   const auto found = values.find(entry);
   return found == values.end() ? std::nullopt : std::optional(found->second);
+}
+
+uint64_t VersionIn(const shared::Entries& entries, const std::string& entry) {
+  const auto found = entries.find(entry);
+  return found == entries.end() ? 0 : found->second.version;
 }
 
 // The entry of the default user has its password too, so it stands for requirepass.
@@ -49,19 +57,19 @@ bool RequirepassApplies(const Services& services) {
   return user.password_hashes() == std::vector{config::PasswordHash(services.config.requirepass)};
 }
 
-// A default user that requirepass alone defines has no line. Otherwise a new password would replace its shared rules.
-ConfigurationEdits::Values ConfigurationEdits::Users() const {
-  Values users;
-  for (const auto& [name, user] : services_.users.all()) users[shared::EntryName(shared::kUser, name)] = user->Text();
-  if (services_.users.default_user()->Text() == services_.users.DefaultWith(services_.config.requirepass).Text())
-    users.erase(std::string(kDefaultUserEntry));
-  return users;
+// A default user that the configured requirepass defines has no line. Otherwise a new password would replace its rules.
+ConfigurationEdits::Values ConfigurationEdits::RulesOf(const acl::Users& users) const {
+  Values rules;
+  for (const auto& [name, user] : users.all()) rules[shared::EntryName(shared::kUser, name)] = user->Text();
+  const std::string password = ValueIn(services_.options.stated(), "requirepass").value_or("");
+  if (users.default_user()->Text() == users.DefaultWith(password).Text()) rules.erase(std::string(kDefaultUserEntry));
+  return rules;
 }
 
 // An option that is no longer named has no new value, and no restart may open the server.
-bool ConfigurationEdits::MayReplaceEntry(const std::string& entry) const {
-  const std::optional<std::string> value = ValueIn(configured_, entry);
-  if (entry == kDefaultUserEntry) return value && !services_.users.default_user()->enters_freely();
+bool ConfigurationEdits::MayReplaceEntry(const std::string& entry, const std::optional<std::string>& value,
+                                         const acl::Users& users) const {
+  if (entry == kDefaultUserEntry) return value && !users.default_user()->enters_freely();
   if (entry == kRequirepassEntry) return RequirepassApplies(services_);
   if (shared::IsOfKind(entry, shared::kUser)) return true;
   // The supervisor shares that one itself, because it divides the memory first.
@@ -69,30 +77,73 @@ bool ConfigurationEdits::MayReplaceEntry(const std::string& entry) const {
   return value && !(entry == "omasterauth" && value->empty());
 }
 
+void ConfigurationEdits::FindEdit(const cluster::settings::Saved& saved, const std::string& entry, const Values& values,
+                                  const acl::Users& users) {
+  const std::optional<std::string> value = ValueIn(values, entry);
+  if (!IsEdited(saved, entry, value) || !MayReplaceEntry(entry, value, users)) return;
+  pending_[entry] = value.value_or("");
+  versions_[entry] = VersionIn(saved.state.entries, entry);
+}
+
 void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
-  configured_ = Users();
-  for (const auto& [name, value] : services_.options.stated())
-    configured_[shared::EntryName(shared::kOption, name)] = value;
-  for (const std::string& entry : EditableEntries(saved.state.entries)) {
-    const std::optional<std::string> value = ValueIn(configured_, entry);
-    if (IsEdited(saved, entry, value) && MayReplaceEntry(entry)) pending_[entry] = value.value_or("");
-  }
+  Values values = RulesOf(services_.users);
+  users_at_start_.insert_range(values | std::views::keys);
+  for (const auto& [name, value] : services_.options.stated()) values[shared::EntryName(shared::kOption, name)] = value;
+  for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
+  for (const std::string& entry : EditableEntries(saved.state.entries)) FindEdit(saved, entry, values, services_.users);
 }
 
-void ConfigurationEdits::Add(std::string_view option, const std::string& value) {
+void ConfigurationEdits::OnUsersRead(const cluster::settings::Saved& saved, const acl::Users& users) {
+  const Values values = RulesOf(users);
+  const auto is_user = [](const auto& named) { return shared::IsOfKind(named.first, shared::kUser); };
+  std::erase_if(configured_, is_user);
+  std::erase_if(pending_, is_user);
+  for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
+  for (const auto& named : saved.state.entries)
+    if (is_user(named)) FindEdit(saved, named.first, values, users);
+}
+
+// Another node's file may have had this password, and a later one, before.
+void ConfigurationEdits::OnPasswordFileChanged(std::string_view option, const std::string& password) {
   const std::string entry = shared::EntryName(shared::kOption, option);
-  configured_[entry] = pending_[entry] = value;
+  configured_[entry] = {DigestOfValue(password)};
+  versions_.erase(entry);
+  pending_.erase(entry);
+  if (!earlier_[entry].contains(DigestOfValue(password))) pending_[entry] = password;
 }
 
-void ConfigurationEdits::OnWritten() {
-  for (const auto& [entry, rules] : Users()) written_[entry].insert(DigestOfValue(rules));
-  for (const config::Option& option : services_.options.definitions())
-    if (shared::CanBeShared(option))
-      written_[shared::EntryName(shared::kOption, option.name)].insert(
-          DigestOfValue(config::OptionText(services_.config, option)));
-  for (const std::string& entry : configured_ | std::views::keys)
-    if (shared::IsOfKind(entry, shared::kUser) && services_.users.Find(shared::OwnName(entry)) == nullptr)
-      written_[entry].emplace(kUnnamed);
+std::function<void()> ConfigurationEdits::BeforeWriting(File file) {
+  const config::Options& options = services_.options;
+  Values written, decided;  // the command line overrides the configuration file
+  if (file == File::kUsers || services_.config.aclfile.empty()) {
+    Values rules = RulesOf(services_.users);
+    for (const std::string& entry : configured_ | std::views::keys)
+      if (shared::IsOfKind(entry, shared::kUser)) written[entry] = kUnnamed;
+    for (const auto& [entry, text] : rules) written[entry] = DigestOfValue(text);
+    for (const auto& user : written)
+      if (file == File::kUsers || !users_at_start_.contains(user.first)) decided.insert(user);
+  }
+  for (const config::Option& option :
+       file == File::kConfiguration ? options.definitions() : std::span<const config::Option>()) {
+    const std::string text = config::OptionText(services_.config, option),
+                      entry = shared::EntryName(shared::kOption, option.name);
+    const bool gets_line = configured_.contains(entry) || text != option.initial;
+    if (!gets_line || !shared::CanBeShared(option)) continue;
+    written[entry] = DigestOfValue(text);
+    if (!options.OverridesFile(option.name)) decided[entry] = written[entry];
+  }
+  for (const auto& [entry, digest] : written)
+    configured_.try_emplace(entry, std::set{std::string(kUnnamed)}).first->second.insert(digest);
+  return [this, decided] {
+    for (const auto& [entry, digest] : decided) configured_[entry] = {digest};
+  };
+}
+
+void ConfigurationEdits::DropOvertaken(const shared::Entries& entries) {
+  std::erase_if(pending_, [&](const auto& edit) {
+    const auto version = versions_.find(edit.first);
+    return version != versions_.end() && version->second != VersionIn(entries, edit.first);
+  });
 }
 
 void ConfigurationEdits::OnShared(const Values& edits) {
@@ -104,16 +155,30 @@ bool ConfigurationEdits::Overrides(std::string_view entry) const {
          !config::Options::IsSensitive(shared::OwnName(entry));
 }
 
-void ConfigurationEdits::Record(cluster::settings::Agent& agent) const {
+void ConfigurationEdits::RememberPasswords(const shared::Entries& entries) {
+  for (const auto& [name, entry] : entries) {
+    const bool is_password =
+        shared::IsOfKind(name, shared::kOption) && config::Options::IsSensitive(shared::OwnName(name));
+    if (entry.body.empty() || !(is_password || shared::IsOfKind(name, shared::kUser))) continue;
+    earlier_[name].insert(DigestOfValue(entry.body));
+    if (name != kDefaultUserEntry) continue;
+    for (const std::string_view rule : protocol::SplitWords(entry.body, " "))
+      if (rule.starts_with('#')) earlier_[std::string(kRequirepassEntry)].emplace(rule.substr(1, kDigestDigits));
+  }
+}
+
+void ConfigurationEdits::Record(cluster::settings::Agent& agent) {
+  RememberPasswords(agent.state().entries);
   auto records = agent.saved().last_applied;
   std::erase_if(records, [this](const auto& record) {
     return record.first.starts_with(kRecordPrefix) && !pending_.contains(record.first.substr(kRecordPrefix.size()));
   });
   for (const std::string& entry : EditableEntries(agent.state().entries)) {
     if (pending_.contains(entry)) continue;
-    std::string& record = records[RecordName(entry)] = DigestOfValue(ValueIn(configured_, entry));
-    if (const auto written = written_.find(entry); written != written_.end())
-      for (const std::string& digest : written->second) record.append(" ").append(digest);
+    std::string& record = records[RecordName(entry)] = configured_.contains(entry) ? "" : kUnnamed;
+    for (const Digests* digests : {&configured_, &earlier_})
+      if (const auto found = digests->find(entry); found != digests->end())
+        record += fmt::format(" {}", fmt::join(found->second, " "));
   }
   if (records != agent.saved().last_applied) agent.ChangeSaved().last_applied = std::move(records);
 }

@@ -98,8 +98,8 @@ Error LocalSettings::Check(const shared::State& state, const shared::Change& cha
   if (services_.bus->core().nodes().size() == 1) return {};
   if (!MayLogIn(change) && MayLogIn({})) {
     if (config::HasSupervisor()) return "ERR change the password of the default user with CONFIG SET requirepass";
-    return "ERR after this change the nodes could not log in to each other. See masteruser, masterauth and "
-           "protected-mode";
+    return "ERR after this change the nodes could not log in to each other. Change their password with CONFIG SET "
+           "requirepass and masterauth, and see masteruser and protected-mode";
   }
   // A node that is behind gets the state and a change in one request.
   const auto limit = static_cast<size_t>(ConfigAfter(change).client_query_buffer_limit);
@@ -231,6 +231,14 @@ Error LocalSettings::Apply(cluster::settings::Agent& agent, bool is_late, Change
   }
   if (!unpropagated_.empty() && MayPropagate()) PropagateFunctions();
   return first_failure;
+}
+
+void LocalSettings::ApplyOwn(const std::string& entry, const std::string& value, ChangedUsers& changed) {
+  if (IsInEffect(entry, value)) return;
+  const bool is_user = IsOfKind(entry, shared::kUser);
+  if (const auto user = services_.users.Find(OwnName(entry)); is_user && user != nullptr) changed.insert(user);
+  if (is_user ? ApplyUser(OwnName(entry), value) : ApplyOption(OwnName(entry), value))
+    log::Warning("Cannot apply the configured {}", DescribeEntry(entry));
 }
 
 Error LocalSettings::ApplyEntry(cluster::settings::Agent& agent, bool is_late, const std::string& entry,

@@ -36,6 +36,10 @@ class LocalSettings {
   // some options wait while a dataset is loading. `is_late`: the node has missed these entries when they were decided.
   // Returns the first failure; the next call tries that entry again.
   Error Apply(cluster::settings::Agent& agent, bool is_late, ChangedUsers& changed);
+  // Gives an option or a user this value on this node alone.
+  void ApplyOwn(const std::string& entry, const std::string& value, ChangedUsers& changed);
+  // Whether the nodes could share settings after the change.
+  bool MayLogIn(const shared::Change& change) const;
   // Whether Apply has work that a change of this node's state has made possible.
   bool HasNewWork() const;
   // This member has lost its file, so it cannot know whether it has carried out the last FUNCTION FLUSH.
@@ -59,7 +63,6 @@ class LocalSettings {
   // The own password is the one that this node's configuration gives to the default user.
   bool UndoesOwnPassword(const shared::Entries& entries, const std::string& entry, bool is_late) const;
   Error ApplyWithOwnPassword(const std::string& entry, std::string body);
-  bool MayLogIn(const shared::Change& change) const;
   config::Config ConfigAfter(const shared::Change& change) const;
   Error ApplyEntry(cluster::settings::Agent& agent, bool is_late, const std::string& entry, const std::string& body);
   Error ApplyUser(std::string_view name, const std::string& body);

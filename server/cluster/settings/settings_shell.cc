@@ -12,6 +12,7 @@
 #include "persistence/files/atomic_file.h"
 #include "protocol/error_kind.h"
 #include "protocol/request_writer.h"
+#include "server/base/clock.h"
 #include "server/base/one_line.h"
 #include "server/base/random.h"
 #include "server/clients/clients.h"
@@ -109,6 +110,7 @@ Error SettingsShell::Start() {
   was_member_ = shell_.core().nodes().size() > 1;
   if (was_member_ && saved.state.stamp.version == 0) local_.SkipMissedFlush();
   edits_.Start(saved);
+  started_ms_ = MonotonicUs() / 1000;
   awaits_edits_ = !edits_.pending().empty();
   agent_.emplace(static_cast<settings::Host&>(*this), std::move(saved), RandomSeed());
   Report();
@@ -149,7 +151,7 @@ void SettingsShell::Tick() {
   const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
   // An old password must not give access to the data in the meantime.
   const bool knows_of_settings = state().stamp.version != 0 || is_behind || (was_member_ && agent_->pending());
-  SetCatchingUp(lags || awaits_edits_ || (!agent_->caught_up() && knows_of_settings));
+  SetCatchingUp(lags || awaits_edits_ || AwaitsReports() || (!agent_->caught_up() && knows_of_settings));
   Report();
 }
 
@@ -161,8 +163,11 @@ void SettingsShell::LearnLiveEntries() {
   if (live_since_ != before) static_cast<void>(Apply(state()));
 }
 
-Error SettingsShell::BuildEdits(const ConfigurationEdits::Values& edits, const shared::State& state,
+Error SettingsShell::BuildEdits(const ConfigurationEdits::Values& all, const shared::State& state,
                                 shared::Change& change) {
+  edits_.DropOvertaken(state.entries);
+  ConfigurationEdits::Values edits = all;
+  std::erase_if(edits, [this](const auto& edit) { return !edits_.pending().contains(edit.first); });
   const auto body_of = [&](std::string_view name) { return shared::OptionInForce(state.entries, name, live_since_); };
   std::vector<std::string_view> command = {"CONFIG", "SET"};
   for (const auto& [entry, value] : edits) {
@@ -194,12 +199,12 @@ void SettingsShell::ShareEdits() {
   const auto done = [this, edits](const Error& error) {
     awaits_edits_ = false;
     next_edits_ms_ = loop_.now().mono_ms() + (error ? kApplyRetryMs : 0);
-    if (std::exchange(edits_failure_, error.text()) != error.text() && error)
-      log::Warning("Cannot share the changes of this node's configuration: {}. Retrying", OneLine(error.text()));
-    if (error) return;
+    if (error) return OnEditsRefused(edits, error);
+    edits_failure_.clear();
     for (const std::string& entry : edits | std::views::keys)
-      log::Notice("All nodes now have the {} {} of this node's changed configuration",
-                  shared::IsOfKind(entry, shared::kUser) ? "user" : "option", OneLine(shared::OwnName(entry)));
+      if (edits_.pending().contains(entry))
+        log::Notice("All nodes now have the {} {} of this node's changed configuration",
+                    shared::IsOfKind(entry, shared::kUser) ? "user" : "option", OneLine(shared::OwnName(entry)));
     edits_.OnShared(edits);
     static_cast<void>(Apply(state()));
     agent_->SaveIfChanged();
@@ -207,18 +212,57 @@ void SettingsShell::ShareEdits() {
   Propose(std::bind_front(&SettingsShell::BuildEdits, this, edits), done);
 }
 
-void SettingsShell::OnConfigurationWritten() {
-  edits_.OnWritten();
+// The node then follows its own configuration, as a single server does. The others may get the same edit.
+void SettingsShell::OnEditsRefused(const ConfigurationEdits::Values& edits, const Error& error) {
+  if (std::exchange(edits_failure_, error.text()) != error.text())
+    log::Warning("The changes of this node's configuration are in effect only here: {}", OneLine(error.text()));
+  edits_.DropOvertaken(state().entries);
+  ChangedUsers changed;
+  for (const auto& [entry, value] : edits) {
+    if (!edits_.pending().contains(entry)) continue;
+    local_.ApplyOwn(entry, value, changed);
+    // Only an entry would undo the edit at the next start.
+    if (!state().entries.contains(entry) && !SharesUser("default")) edits_.OnShared({{entry, value}});
+  }
+  EndOutdatedClients(services_, changed, nullptr);
+}
+
+void SettingsShell::RecordConfiguration() {
   edits_.Record(*agent_);
   agent_->SaveIfChanged();
 }
 
+std::function<void()> SettingsShell::BeforeWriting(ConfigurationEdits::File file) {
+  const std::function<void()> confirm = edits_.BeforeWriting(file);
+  RecordConfiguration();
+  return [this, confirm] {
+    confirm();
+    RecordConfiguration();
+  };
+}
+
+void SettingsShell::OnUsersRead(const acl::Users& users) {
+  edits_.OnUsersRead(agent_->saved(), users);
+  RecordConfiguration();
+}
+
 void SettingsShell::OnPasswordFileChanged(std::string_view option, const std::string& value) {
-  edits_.Add(option, value);
+  edits_.OnPasswordFileChanged(option, value);
+  RecordConfiguration();
+}
+
+// Any one node may know that the temporary options are still in force.
+bool SettingsShell::AwaitsReports() const {
+  constexpr int64_t kReportsAwaitedMs = 1000;
+  if (loop_.now().mono_ms() - started_ms_ > kReportsAwaitedMs || live_since_ != shared::kNothingIsLive) return false;
+  const auto is_silent = [](const cluster::NodeView* node) { return !node->settings && !node->gone; };
+  const auto is_temporary = [this](const auto& entry) { return shared::IsTemporary(state().entries, entry); };
+  return std::ranges::any_of(state().entries, is_temporary) &&
+         std::ranges::any_of(shell_.core().all_nodes(), is_silent);
 }
 
 void SettingsShell::FollowAgent() {
-  if (agent_->caught_up() && !IsBehind() && !awaits_edits_) {
+  if (agent_->caught_up() && !IsBehind() && !awaits_edits_ && !AwaitsReports()) {
     LearnLiveEntries();
     behind_since_ms_ = 0;
     SetCatchingUp(false);
@@ -259,7 +303,8 @@ void SettingsShell::Report() {
 }
 
 bool SettingsShell::SharesUser(std::string_view name) const {
-  return shared::BodyOf(state().entries, shared::kUser, name) != nullptr;
+  const std::string entry = shared::EntryName(shared::kUser, name);
+  return state().entries.contains(entry) && !edits_.pending().contains(entry);
 }
 
 std::string SettingsShell::NotReadyReason() const {

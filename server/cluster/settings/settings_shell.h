@@ -47,7 +47,10 @@ class SettingsShell final : private cluster::settings::Host {
   uint64_t live_since() const { return live_since_; }  // see entries.h
   const Differences& differences() const { return differences_; }
   bool is_saved() const { return agent_->is_saved(); }
+  // Whether the shared rules of this user override the ACL file.
   bool SharesUser(std::string_view name) const;
+  // False if the nodes' user may not share settings.
+  bool MayLogInAtOthers() const { return local_.MayLogIn({}); }
   // A reachable node has newer settings, so this one must not get slots.
   bool IsBehind() const { return agent_->IsBehind(); }
   std::string NotReadyReason() const;  // empty if ready
@@ -62,8 +65,10 @@ class SettingsShell final : private cluster::settings::Host {
              cluster::settings::Agent::Respond respond);
 
   void OnUsersLoaded() { local_.OnUsersLoaded(state().entries); }
-  // CONFIG REWRITE or ACL SAVE has begun.
-  void OnConfigurationWritten();
+  // For CONFIG REWRITE and ACL SAVE. Call the result if the file has been written.
+  std::function<void()> BeforeWriting(ConfigurationEdits::File file);
+  // For ACL LOAD, before the users take effect.
+  void OnUsersRead(const acl::Users& users);
   // The option gets this value on all nodes.
   void OnPasswordFileChanged(std::string_view option, const std::string& value);
   // The node has left its cluster.
@@ -87,8 +92,11 @@ class SettingsShell final : private cluster::settings::Host {
   Lacking LackingIn(const cluster::settings::Members& members, const std::vector<Answer>& answers);
   void Tick();
   void LearnLiveEntries();
+  bool AwaitsReports() const;
+  void RecordConfiguration();
   void ShareEdits();
-  Error BuildEdits(const ConfigurationEdits::Values& edits, const shared::State& state, shared::Change& change);
+  void OnEditsRefused(const ConfigurationEdits::Values& edits, const Error& error);
+  Error BuildEdits(const ConfigurationEdits::Values& all, const shared::State& state, shared::Change& change);
   // After an event of the agent: serves clients again and reports on the bus, without waiting for the next tick.
   void FollowAgent();
   void SetCatchingUp(bool catching_up);
@@ -105,7 +113,7 @@ class SettingsShell final : private cluster::settings::Host {
   // The password of the last run must not give access, so the node serves no data until it has tried to share the
   // edits.
   bool awaits_edits_ = false;
-  int64_t next_edits_ms_ = 0;
+  int64_t started_ms_ = 0, next_edits_ms_ = 0;
   std::string edits_failure_;  // as last logged
   Differences differences_;
   std::optional<cluster::settings::Agent> agent_;

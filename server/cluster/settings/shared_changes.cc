@@ -8,6 +8,8 @@
 #include "protocol/args.h"
 #include "server/cluster/settings/local_settings.h"
 #include "server/config/options.h"
+#include "server/config/supervision.h"
+#include "server/net/peer_client.h"
 #include "server/scripting/scripts.h"
 
 namespace tessera::shared {
@@ -32,6 +34,17 @@ std::optional<acl::User> CurrentUser(const Draft& draft, std::string_view name) 
   return user;
 }
 
+// The nodes take a new password of their user, if the rules revoke the one that they log in with.
+void KeepNodesLoggedIn(const Draft& draft, const acl::User& user) {
+  const PeerClient::Command login = PeerClient::LoginOf(draft.services.config);
+  const std::string& named = draft.services.config.masteruser;
+  const bool is_their_user = user.name() == (named.empty() ? "default" : named) && !config::HasSupervisor();
+  if (!is_their_user || user.MayEnter(login.empty() ? "" : login.back())) return;
+  for (const std::string_view rule : draft.argv.subspan(3))
+    if (rule.starts_with('>') && user.MayEnter(rule.substr(1)))
+      Put(draft, kOption, "masterauth", std::string(rule.substr(1)));
+}
+
 Error SetUser(const Draft& draft) {
   const acl::Users& users = draft.services.users;
   const std::string_view name = draft.argv[2];
@@ -44,6 +57,7 @@ Error SetUser(const Draft& draft) {
   if (!ParseUser(users, name, rules, read_back).empty() || !read_back || read_back->Text() != rules)
     return "ERR these rules cannot be shared, because ACL LIST cannot show them without ambiguity";
   Put(draft, kUser, name, rules);
+  if (draft.as_one_server && user) KeepNodesLoggedIn(draft, *user);
   return {};
 }
 

@@ -30,6 +30,16 @@ BuildWithReply BuilderFor(Services& services, const CommandRow& row, bool as_one
   };
 }
 
+// A group whose nodes may only replicate cannot share anything, but its clients may need CONFIG SET to start.
+bool IsForAllMembers(const CommandContext& ctx) {
+  if (!ctx.session.via_primary_port) return false;
+  if (ctx.services.bus->settings().MayLogInAtOthers()) return true;
+  log::Warning(
+      "The command {} changes only this member, because the nodes' user lacks +cluster|syncshared +acl|setuser",
+      ctx.services.commands.FullName(ctx.row));
+  return false;
+}
+
 }  // namespace
 
 bool RequirePermission(CommandContext& ctx, const std::vector<std::string_view>& command) {
@@ -70,13 +80,13 @@ void RunOnAllNodes(CommandContext& ctx, const CommandRow& row, Argv command, boo
 }
 
 bool RunOnAllMembers(CommandContext& ctx) {
-  if (!ctx.session.via_primary_port || !MayBlock(ctx)) return false;
+  if (!MayBlock(ctx) || !IsForAllMembers(ctx)) return false;
   RunOnAllNodes(ctx, ctx.row, ctx.argv, /*as_one_server=*/true);
   return true;
 }
 
 void RepeatOnAllMembers(CommandContext& ctx, Argv command) {
-  if (!ctx.session.via_primary_port) return;
+  if (MayBlock(ctx) || !IsForAllMembers(ctx)) return;
   const auto build = [build = BuilderFor(ctx.services, ctx.row, /*as_one_server=*/true),
                       arguments = std::vector<std::string>(command.begin(), command.end())](const State& state,
                                                                                             Change& change) {

@@ -64,6 +64,11 @@ void AclLoad(CommandContext& ctx) {
   ChangedUsers before;
   for (const auto& [name, user] : ctx.services.users.all()) before.insert(user);
   SettingsShell* const shared = ctx.services.bus != nullptr ? &ctx.services.bus->settings() : nullptr;
+  if (shared != nullptr) {
+    acl::Users read(ctx.services.commands);
+    read.SetPubsubDefault(ctx.config.acl_pubsub_default);
+    if (ctx.services.user_file.Read(read).empty()) shared->OnUsersRead(read);
+  }
   const std::string error =
       ctx.services.user_file.Load([shared](std::string_view name) { return shared && shared->SharesUser(name); });
   if (!error.empty())
@@ -77,8 +82,12 @@ void AclLoad(CommandContext& ctx) {
 void AclSave(CommandContext& ctx) {
   if (ctx.config.aclfile.empty()) return ctx.reply.Error(kNoFile);
   FileWorker& file = ctx.services.small_files.users;
-  if (ctx.services.bus != nullptr) ctx.services.bus->settings().OnConfigurationWritten();
-  file.Run(ctx.services.user_file.PrepareSave());
+  std::function<void()> confirm;
+  if (ctx.services.bus != nullptr)
+    confirm = ctx.services.bus->settings().BeforeWriting(ConfigurationEdits::File::kUsers);
+  file.Run(ctx.services.user_file.PrepareSave(), [confirm](const Error& error) {
+    if (confirm && !error) confirm();
+  });
   ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }
 

@@ -103,46 +103,43 @@ bool StoresTemporaryOptions(const CommandContext& ctx) {
   return core.OwnerOf(0) == &core.me();
 }
 
-// The other nodes need no configuration file for that, and may be down.
-void StoreTemporaryOptions(CommandContext& ctx, FileWorker& file) {
-  SettingsShell& settings = ctx.services.bus->settings();
+// The other nodes may be down, or may not get the command.
+void StoreTemporaryOptions(SettingsShell& settings, std::function<void(const Error&)> done) {
   const auto build = [&settings](const shared::State& state, shared::Change& change) {
     shared::StoreTemporaryOptions(state, settings.live_since(), change);
     return Error();
   };
   shared::Change change;
   shared::StoreTemporaryOptions(settings.state(), settings.live_since(), change);
-  if (change.bodies.empty() || !MayBlock(ctx)) {
-    if (!change.bodies.empty()) settings.Propose(build, nullptr);
-    return file.is_busy() ? ReplyAfterFiles(ctx, {&file}, WriteOkOrError) : ctx.reply.Ok();
-  }
-  const auto store = [&settings, build, pending = Defer(ctx, nullptr, Concerns::kSettings)](const Error& of_file) {
-    settings.Propose(build, [pending, of_file](const Error& error) {
-      pending.Finish([&](protocol::ReplyWriter& reply) { WriteOkOrError(reply, error ? error : of_file); });
-    });
-  };
-  file.is_busy() ? file.Await(store) : store({});
-}
-
-void StartRewrite(Services& services) {
-  const cluster::shape::Shape shape =
-      services.cluster != nullptr ? services.cluster->shape().agent().declaration().shape : cluster::shape::Shape();
-  services.user_file.UpdateConfiguration();
-  if (services.bus != nullptr) services.bus->settings().OnConfigurationWritten();
-  services.small_files.configuration.Run(services.options.PrepareRewrite(), [&services, shape](const Error& error) {
-    if (error) return log::Warning("CONFIG REWRITE failed: {}", error.text());
-    if (services.cluster != nullptr) services.cluster->shape().OnConfigRewritten(shape);
-    log::Notice("CONFIG REWRITE executed with success.");
-  });
+  change.bodies.empty() ? done({}) : settings.Propose(build, std::move(done));
 }
 
 void ConfigRewrite(CommandContext& ctx) {
-  FileWorker& file = ctx.services.small_files.configuration;
-  const bool is_for_all = ctx.session.is_forwarded() || ctx.session.via_primary_port;
-  const bool needs_no_file = is_for_all && ctx.services.options.config_file().empty();
-  if (!needs_no_file) StartRewrite(ctx.services);
-  if (StoresTemporaryOptions(ctx)) return StoreTemporaryOptions(ctx, file);
-  needs_no_file ? ctx.reply.Ok() : ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
+  Services& services = ctx.services;
+  const cluster::shape::Shape shape =
+      services.cluster != nullptr ? services.cluster->shape().agent().declaration().shape : cluster::shape::Shape();
+  services.user_file.UpdateConfiguration();
+  std::function<void()> confirm;
+  if (services.bus != nullptr && !services.options.config_file().empty())
+    confirm = services.bus->settings().BeforeWriting(ConfigurationEdits::File::kConfiguration);
+  FileWorker& file = services.small_files.configuration;
+  file.Run(services.options.PrepareRewrite(), [&services, shape, confirm](const Error& error) {
+    if (error) return log::Warning("CONFIG REWRITE failed: {}", error.text());
+    if (services.cluster != nullptr) services.cluster->shape().OnConfigRewritten(shape);
+    if (confirm) confirm();
+    log::Notice("CONFIG REWRITE executed with success.");
+  });
+  if (!StoresTemporaryOptions(ctx)) return ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
+  // A transaction cannot wait for the other nodes.
+  const bool waits = MayBlock(ctx);
+  const PendingCommand pending = waits ? Defer(ctx, nullptr, Concerns::kSettings) : PendingCommand();
+  const auto reply = [pending](const Error& error) {
+    pending.Finish([&](protocol::ReplyWriter& out) { WriteOkOrError(out, error); });
+  };
+  file.Await([&settings = services.bus->settings(), reply](const Error& error) {
+    error ? reply(error) : StoreTemporaryOptions(settings, reply);
+  });
+  if (!waits) ReplyAfterFiles(ctx, {&file}, WriteOkOrError);
 }
 
 void ConfigResetstat(CommandContext& ctx) {

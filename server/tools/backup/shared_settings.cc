@@ -31,9 +31,7 @@ std::string SettingsLine(std::initializer_list<std::string_view> words) {
 std::string SettingsText(const std::vector<Reply>& entries) {
   std::string login, others, deletions;
   for (const Reply& entry : entries) {
-    constexpr size_t kTemporary = 13;
-    if (entry.elements.size() < 6 || (entry.elements.size() > kTemporary && entry.elements[kTemporary].integer != 0))
-      continue;
+    if (entry.elements.size() < 6) continue;
     const std::string &kind = entry.elements[1].text, &name = entry.elements[3].text, &value = entry.elements[5].text;
     if (kind == "option" && (name == "requirepass" || name == "masteruser" || name == "masterauth")) {
       login += SettingsLine({name, value});  // the nodes can only change them together

@@ -12,6 +12,7 @@
 #include "persistence/files/atomic_file.h"
 #include "server/base/clock.h"
 #include "server/base/random.h"
+#include "server/cluster/settings/edits.h"
 #include "server/cluster/settings/entries.h"
 #include "server/config/text_file.h"
 #include "server/config/volumes.h"
@@ -33,7 +34,7 @@ std::string ClusterDirectory::SecretPath() const { return JoinPath(path_, "run.s
 std::string ClusterDirectory::NodePath(int number) const { return JoinPath(path_, NameOfNode(number)); }
 
 Error ClusterDirectory::Open() {
-  live_since_ = SharedSettings().stamp.version + 1;
+  live_since_ = SharedSettings().state.stamp.version + 1;
   std::error_code failure;
   std::filesystem::create_directories(path_, failure);
   if (failure) return fmt::format("cannot create {}: {}", path_, failure.message());
@@ -148,15 +149,17 @@ std::optional<cluster::shape::Shape> ClusterDirectory::DeclaredShape() const {
   return saved.declaration.shape;
 }
 
-cluster::settings::State ClusterDirectory::SharedSettings() const {
+cluster::settings::Saved ClusterDirectory::SharedSettings() const {
   cluster::settings::Saved saved;
-  return Decode(ReadNodeFile(1, fmt::format("{}.shared", kClusterConfigFile)), saved) ? saved.state
-                                                                                      : cluster::settings::State();
+  return Decode(ReadNodeFile(1, fmt::format("{}.shared", kClusterConfigFile)), saved) ? saved
+                                                                                      : cluster::settings::Saved();
 }
 
-std::optional<std::string> ClusterDirectory::SharedOption(std::string_view name) const {
-  const cluster::settings::State state = SharedSettings();
-  const std::string* value = shared::OptionInForce(state.entries, name, live_since_);
+std::optional<std::string> ClusterDirectory::SharedOption(std::string_view name,
+                                                          const std::optional<std::string>& configured) const {
+  const cluster::settings::Saved saved = SharedSettings();
+  if (configured && IsEdited(saved, shared::EntryName(shared::kOption, name), configured)) return std::nullopt;
+  const std::string* value = shared::OptionInForce(saved.state.entries, name, live_since_);
   return value != nullptr ? std::optional(*value) : std::nullopt;
 }
 

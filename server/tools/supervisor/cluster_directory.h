@@ -49,12 +49,13 @@ class ClusterDirectory {
   std::string ReadNodeFile(int number, std::string_view name) const;  // empty if it is missing
   Error WriteNodeFile(int number, std::string_view name, std::string_view text);
 
-  // Both as the first node has saved them. A shared option overrides the command line.
+  // Both as the first node has saved them. A shared option overrides the command line, unless `configured` is an edit.
   std::optional<cluster::shape::Shape> DeclaredShape() const;
-  std::optional<std::string> SharedOption(std::string_view name) const;
+  std::optional<std::string> SharedOption(std::string_view name,
+                                          const std::optional<std::string>& configured = {}) const;
 
  private:
-  cluster::settings::State SharedSettings() const;
+  cluster::settings::Saved SharedSettings() const;
   Error RefuseOtherData() const;
   Error SyncAllFiles() const;
   Error DeleteRemovedNode() const;

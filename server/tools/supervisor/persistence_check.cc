@@ -32,9 +32,9 @@ struct SavedFiles {
 Error CheckPersistence(const Setup& setup, const ClusterDirectory& directory) {
   SavedFiles saved;
   for (const int number : directory.NodeNumbers()) saved.AddNode(directory.NodePath(number), setup.config);
-  const auto appendonly = directory.SharedOption("appendonly"), save = directory.SharedOption("save");
-  const bool uses_aof =
-      appendonly ? *appendonly == "yes" : setup.config.appendonly || !setup.given.contains("appendonly");
+  const std::string configured = setup.config.appendonly || !setup.given.contains("appendonly") ? "yes" : "no";
+  const bool uses_aof = directory.SharedOption("appendonly", configured).value_or(configured) == "yes";
+  const auto save = directory.SharedOption("save");
   const bool has_save_points = save ? !save->empty() : !setup.config.save.empty();
   const cluster::shape::Shape before = directory.DeclaredShape().value_or(setup.shape);
 

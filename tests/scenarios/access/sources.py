@@ -5,13 +5,18 @@ import pathlib
 
 import pytest
 
+from support import bus
+from support.backups import send
+from support.group import Group
 from support.group_ports import GroupWithPorts
 from support.passwords import logging_in
+from support.ports import free_port
 from support.process import Server, temporary_directory
-from support.proxy_port import ProxiedShards, connect, wait_for_links
+from support.proxy_port import ProxiedShards, connect
 from support.resp import Client, ReplyError
 from support.scenario import equal
 from support.shaped_cluster import ShapedCluster
+from support.shards import Shards
 from support.supervisor import Supervisor, check_data, write_data
 from support.wait import eventually
 
@@ -64,13 +69,20 @@ def test_config_set_lasts_until_the_whole_cluster_restarts(options):
     equal([(row[3], row[5]) for row in servers[0].call("CLUSTER", "SHARED")], [(b"lfu-log-factor", b"11"), (b"shop", None)])
     assert all(accepts(server, "shop", "secret") for server in servers)
 
-    wait_for_links(servers)
-    with connect(servers[2]) as client:
+
+def test_config_rewrite_stores_the_changes_for_all_members(options):
+    group = GroupWithPorts(options.server)
+    for node in group.nodes:
+        node.config_file = f"{temporary_directory()}/tessera.conf"
+        pathlib.Path(node.config_file).touch()
+    restart(group.nodes)
+    with group.primary().via_primary_port() as client:
         client.ok("CONFIG", "SET", "lfu-decay-time", 5)
         client.ok("CONFIG", "REWRITE")
-    restart(servers)
-    all_have(servers, "lfu-decay-time", "5")
-    all_have(servers, "maxmemory-samples", "6")
+        client.ok("CONFIG", "SET", "maxmemory-samples", 7)
+    restart(group.nodes)
+    all_have(group.nodes, "lfu-decay-time", "5")
+    all_have(group.nodes, "maxmemory-samples", "5")
 
 
 def test_an_import_does_not_turn_the_aof_off_for_good(options):
@@ -133,24 +145,6 @@ def test_an_edited_password_reaches_all_nodes(options, shared, whole_restart):
     all_have(servers, "requirepass", "three")
 
 
-def test_what_the_server_has_written_is_no_edit(options):
-    files = [pathlib.Path(temporary_directory(), name) for name in ("tessera.conf", "users.acl")]
-    for file in files:
-        file.touch()
-    server = Server(options.server, config_file=str(files[0]), aclfile=files[1], cluster_enabled="yes").start()
-    server.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-    wait_until_ready([server])
-    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "shop", "on", ">secret")
-    server.call("CONFIG", "SET", "maxmemory-samples", 7)
-    server.call("CONFIG", "REWRITE")
-    server.call("ACL", "SAVE")
-    server.call("CLUSTER", "APPLY", "ACL", "DELUSER", "shop")
-    server.call("CLUSTER", "APPLY", "CONFIG", "SET", "maxmemory-samples", 8)
-    equal(server.terminate(), 0)
-    all_have([server.start()], "maxmemory-samples", "8")
-    assert not accepts(server, "shop", "secret")
-
-
 @pytest.mark.sanitized
 def test_changes_on_primary_port_outlive_a_failover(options):
     group = GroupWithPorts(options.server, user=["old", "on", ">secret"])
@@ -186,3 +180,118 @@ def test_a_password_file_is_read_again(options, nodes):
     eventually(lambda: all(accepts(server, "two") for server in cluster.servers), 60, "all nodes have the new password")
     assert not any(accepts(server, "one") for server in cluster.servers)
     wait_for_option([logging_in(server, "two") for server in cluster.servers], "masterauth", "two")
+
+
+def test_a_restarted_node_evicts_nothing_for_its_configured_limit(options):
+    cluster = ProxiedShards(options.server, maxmemory="8mb", maxmemory_policy="allkeys-lru")
+    with connect(cluster.source) as client:
+        client.ok("CONFIG", "SET", "maxmemory", "200mb")
+    send(cluster.source, [("SET", f"{{b}}{number}", "x" * 10_000) for number in range(1500)])
+    for server in (cluster.target, cluster.third):
+        server.stop()
+    restart([cluster.source])
+    bus.attended(cluster.source, turns=200)
+    for server in (cluster.target, cluster.third):
+        server.cont()
+    all_have(cluster.servers, "maxmemory", str(200 << 20))
+    equal(cluster.source.call("DBSIZE"), 1500)
+
+
+def node_with_files(options, configuration="", users=""):
+    files = [pathlib.Path(temporary_directory(), name) for name in ("tessera.conf", "users.acl")]
+    for file, text in zip(files, (configuration, users)):
+        file.write_text(text)
+    server = Server(options.server, config_file=str(files[0]), aclfile=files[1], cluster_enabled="yes").start()
+    server.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    wait_until_ready([server])
+    return server, *files
+
+
+def restart_cleanly(server):
+    equal(server.terminate(), 0)
+    wait_until_ready([server.start()])
+
+
+def test_what_the_server_has_written_is_no_edit(options):
+    server, *_ = node_with_files(options)
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "shop", "on", ">secret")
+    server.call("CONFIG", "SET", "maxmemory-samples", 7, "requirepass", "two")
+    logging_in(server, "two").call("ACL", "SAVE")
+    server.call("CONFIG", "REWRITE")
+    server.call("CLUSTER", "APPLY", "ACL", "DELUSER", "shop")
+    server.call("CLUSTER", "APPLY", "CONFIG", "SET", "maxmemory-samples", 8)
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "default", "-keys")
+    server.call("CLUSTER", "APPLY", "CONFIG", "SET", "requirepass", "three")
+    restart_cleanly(logging_in(server, "three"))
+    equal((option(server, "maxmemory-samples"), accepts(server, "shop", "secret"), accepts(server, "two")), ("8", False, False))
+
+
+def test_an_edit_back_to_the_first_value_counts(options):
+    server, configuration, users = node_with_files(options, "maxmemory-samples 6\n")
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "shop", "on", ">secret")
+    server.call("CLUSTER", "APPLY", "CONFIG", "SET", "maxmemory-samples", 7)
+    server.call("CONFIG", "REWRITE")
+    server.call("ACL", "SAVE")
+    equal(server.terminate(), 0)
+    configuration.write_text("maxmemory-samples 6\n")
+    users.write_text("")
+    all_have([server.start()], "maxmemory-samples", "6")
+    assert not accepts(server, "shop", "secret")
+
+
+def test_a_configuration_that_is_behind_brings_no_password_back(options):
+    server, configuration, users = node_with_files(options)
+    users.write_text("user leaver on >secret\n")
+    server.call("ACL", "LOAD")
+    server.call("CLUSTER", "APPLY", "ACL", "DELUSER", "leaver")
+    server.call("CLUSTER", "APPLY", "CONFIG", "SET", "requirepass", "two")
+    configuration.write_text("requirepass two\n")
+    logging_in(server, "two").call("CLUSTER", "APPLY", "CONFIG", "SET", "requirepass", "three")
+    restart_cleanly(logging_in(server, "three"))
+    equal((accepts(server, "two"), accepts(server, "leaver", "secret")), (False, False))
+
+
+def test_acl_load_shares_an_edited_user(options):
+    files = [pathlib.Path(temporary_directory(), "users.acl") for _ in range(3)]
+    for file in files:
+        file.write_text("user app on >old\n")
+    group = Group(options.server, node_options=lambda index: {"aclfile": files[index]}).start()
+    group.primary().call("CLUSTER", "APPLY", "ACL", "SETUSER", "app", "+get")
+    files[1].write_text("user app on >new\n")
+    group.nodes[1].call("ACL", "LOAD")
+    assert not accepts(group.nodes[1], "app", "old")
+    eventually(lambda: all(accepts(node, "app", "new") for node in group.nodes), 60, "all members have the new password")
+
+
+def test_the_nodes_own_user_can_be_edited(options):
+    def login(password):
+        return {"masteruser": "node", "masterauth": password, "user": f"node on >{password} ~* &* +@all".split()}
+
+    servers = Shards(options.server, **login("old")).servers
+    servers[0].call("CLUSTER", "APPLY", "ACL", "SETUSER", "node", "-keys")
+    servers[0].call("CLUSTER", "APPLY", "ACL", "SETUSER", "default", "-@all", "+ping", "+info")
+    restart(servers, **login("new"))
+    for server in servers:
+        eventually(lambda: accepts(server, "node", "new") and not accepts(server, "node", "old"), 60, "the edit is in effect")
+
+
+def test_primary_port_keeps_working_if_the_nodes_may_only_replicate(options):
+    file = pathlib.Path(temporary_directory(), "password")
+    file.write_text("one")
+    os.environ["TESSERA_PASSWORD_FILE"] = str(file)
+    group = Group(options.server, masteruser="node", masterauth="secret", user="node on >secret +psync +replconf +ping".split())
+    group.client = lambda node: logging_in(node, "one").client()
+    primary, port = group.start().primary(), free_port()
+    primary.call("CONFIG", "SET", "primary-port", port)
+    with Client(port) as client:
+        equal(client.pipeline([("AUTH", "one"), ("CONFIG", "SET", "notify-keyspace-events", "Egx")]), [b"OK", b"OK"])
+    file.write_text("two")
+    eventually(lambda: all(accepts(node, "two") for node in group.nodes), 60, "all members follow the file")
+
+
+def test_acl_setuser_on_primary_port_changes_the_nodes_password(options):
+    group = GroupWithPorts(options.server, requirepass="old")
+    with group.primary().via_primary_port() as client:
+        client.ok("ACL", "SETUSER", "default", "resetpass", ">new")
+    for node in group.nodes:
+        equal((accepts(node, "old"), option(logging_in(node, "new"), "masterauth")), (False, "new"))
