@@ -124,7 +124,7 @@ class Core {
   // ---- who may join (core/guests.cc)
   // They must be current before a message of a node that has not connected to this one as a member.
   void SetPasswords(Passwords passwords);
-  bool HasGuests() const;
+  size_t CountListedGuests() const;
   // A client names this node in a command. If it is a guest, it becomes a member.
   const NodeView* FindNamed(Millis now, std::string_view id, Effects& effects);
   // A replica that listens on `port` has logged in from `source_ip`. If it is a guest, it becomes a member.

@@ -22,6 +22,7 @@ Error Core::Impl::ForgetCommand(std::string_view id) {
   if (!node) {
     if (NodeId::IsValid(id) && guests.erase(NodeId(id)) != 0) {
       forgotten[NodeId(id)] = now + options.forget_ms;
+      WantSave();
       return {};
     }
     // Another node told us already: the operator's wish is fulfilled.
@@ -119,7 +120,7 @@ Error Core::Impl::Reset(ResetMode mode, bool dataset_empty) {
   me().flags &= ~kMigrateTo;
   forgotten.clear();
   guests.clear();
-  has_been_in_use = false;
+  first_slots_ms.reset();
   replication.keys = Keys::kNone;
   lease.BeforeVotersChange(/*keep=*/false);
   nodes.SetVoters({});

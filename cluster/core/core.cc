@@ -331,7 +331,7 @@ InfoFigures Core::Figures() const {
   const NodeView* primary = impl_->nodes.PrimaryOf(d.me());
   figures.ok = d.state_ok;
   figures.slots_assigned = d.assigned.count();
-  figures.known_nodes = d.nodes.size() + d.guests.size();
+  figures.known_nodes = d.nodes.size() + CountListedGuests();
   figures.size = static_cast<size_t>(d.cluster_state.size());
   figures.current_epoch = d.current_epoch;
   figures.my_epoch = primary ? primary->config_epoch : d.me().config_epoch;

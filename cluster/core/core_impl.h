@@ -127,7 +127,7 @@ struct Core::Impl : ClusterView {
   std::map<NodeId, Millis> met;          // when this process completed a handshake with the node
   Passwords passwords;
   std::map<NodeId, Guest> guests;        // none of them is in `nodes`
-  bool has_been_in_use = false;          // this node has had keys, or has known an owner for every slot
+  std::optional<Millis> first_slots_ms;  // when a client gave slots to this node, which was alone and had none
   bool own_address_guessed = false;      // see OwnAddress
   std::string saved_ip;                  // in place of a provisional address; empty if there is none
   std::string given_up_ip;               // the last provisional address
@@ -322,17 +322,20 @@ struct Core::Impl : ClusterView {
   void SetOwnIp(const std::string& ip);
 
   // ---- guests.cc
-  bool IsNew();
-  bool LetsAnyNodeJoin();
+  bool IsCreatingCluster() const;
+  bool LetsAnyNodeJoin() const;
+  void MeetAgain(NodeView* node);
   void AddPasswordCodes(const Link& link, const NodeView& peer, Extensions& x) const;
   bool ProvesPassword(const Received& r) const;
   bool LetsSenderJoin(const Received& r);
   void NoteGuest(const Received& r, bool meets);
-  bool ListGuest(const NodeId& id, const Endpoint& endpoint);  // true if it is new
+  void AddGuest(const NodeId& id);
+  bool IsListed(const Guest& guest) const;
+  const Guest* FindListedGuest(const NodeId& id) const;
+  Guest* ListGuest(const NodeId& id, const Endpoint& endpoint);
   std::vector<Extensions::Guest> GuestsToReport() const;
   void AddGuestsToGossip(GossipBody& body) const;
   void LearnGuests(const Extensions& extensions);
-  void TickGuests();
   void AdmitGuest(NodeId id, std::string_view why);
   NodeView* FindNamed(std::string_view id);
 

@@ -36,7 +36,6 @@ void Core::Impl::OnTick() {
     if (IsUnresponsive(*node)) unresponsive.push_back(node);
   TickLinks();
   TickAddresses();
-  TickGuests();
   if (now >= next_random_ping_ms) {
     next_random_ping_ms = now + kRandomPingPeriodMs;
     PingPrimaryOrOldestOfFew();

@@ -314,7 +314,8 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
     // The rest of its time is sent in whole seconds, rounded up.
     const Millis until_ms = now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000;
     const Millis forgotten_ms = until_ms - options.forget_ms;
-    if (const auto guest = guests.find(f.id); guest != guests.end() && guest->second.listed_ms <= forgotten_ms) {
+    if (const auto guest = guests.find(f.id); guest != guests.end() && guest->second.added_ms <= forgotten_ms) {
+      WantSave();
       guests.erase(guest);
       forgotten[f.id] = until_ms;
     }

@@ -18,7 +18,9 @@ namespace {
 
 constexpr size_t kGuestsMax = 64;
 // A node of a large cluster pings each of the others rarely.
-constexpr Millis kGuestKeptMs = 60'000;
+constexpr Millis kGuestListedMs = 60'000;
+// Between the ADDSLOTS and the MEETs of `redis-cli --cluster create`, also with many nodes and slow links.
+constexpr Millis kCreationMs = 60'000;
 
 std::string PasswordCode(const Secret& key, std::string_view nonce, const NodeId& prover, const NodeId& verifier) {
   return AuthenticationCode(key, fmt::format("password {}{}{}", nonce, prover.view(), verifier.view()));
@@ -30,18 +32,20 @@ std::string PasswordCode(const Secret& key, std::string_view nonce, const NodeId
 
 void Core::SetPasswords(Passwords passwords) { impl_->passwords = std::move(passwords); }
 
-// The first node of `redis-cli --cluster create` is met by all others, and gets no command that names them.
-bool Core::Impl::IsNew() {
-  has_been_in_use |= replication.keys != Keys::kNone || assigned.all();
-  return !has_been_in_use && !loading && !options.has_shape;
+// The first node of `redis-cli --cluster create` gets slots, is met by all others, and gets no command that names them.
+// An idle node must not be open: it could prove the password to a cluster, and then introduce whom it has let in.
+bool Core::Impl::IsCreatingCluster() const {
+  const bool is_in_use = replication.keys != Keys::kNone || assigned.all();
+  return first_slots_ms && now - *first_slots_ms <= kCreationMs && !is_in_use;
 }
 
-bool Core::Impl::LetsAnyNodeJoin() {
+bool Core::Impl::LetsAnyNodeJoin() const {
   const auto is_of_other_vendor = [this](const NodeView* node) {
     return node != &me() && node->data_received_ms != 0 && node->abilities == 0;
   };
   // The links of a group begin with a proof of their own.
-  return !passwords.are_needed || options.in_group() || IsNew() || std::ranges::any_of(nodes.all(), is_of_other_vendor);
+  return !passwords.are_needed || options.in_group() || IsCreatingCluster() ||
+         std::ranges::any_of(nodes.all(), is_of_other_vendor);
 }
 
 // ---- the proof ----
@@ -57,6 +61,16 @@ bool Core::Impl::ProvesPassword(const Received& r) const {
   return std::ranges::any_of(passwords.keys, [&](const Secret& key) {
     return codes.contains(PasswordCode(key, r.link->nonce, r.header.sender, me().id));
   });
+}
+
+// For a CLUSTER MEET with a known node, which may have forgotten this one. The link of the handshake ends too early for
+// a proof.
+void Core::Impl::MeetAgain(NodeView* node) {
+  if (passwords.keys.empty() || node->inbound != 0) return;
+  node->called = false;
+  if (!node->outbound_connected) return;
+  links.at(node->outbound).extra_pings = 0;
+  SendPing(node->outbound, MessageType::kMeet);
 }
 
 // For a ping or a MEET of an unknown node.
@@ -78,38 +92,73 @@ void Core::Impl::NoteGuest(const Received& r, bool meets) {
   const Endpoint endpoint = EndpointFrom(r);
   // The proof of a Tessera node follows its MEET.
   const bool is_unproven = r.header.abilities == 0 ? meets : !meets && r.link->has_met && !IsForgotten(id);
-  if (is_unproven && ListGuest(id, endpoint)) {
+  if (is_unproven) AddGuest(id);
+  const bool was_listed = FindListedGuest(id) != nullptr;
+  Guest* guest = ListGuest(id, endpoint);
+  if (guest == nullptr) return;
+  guest->source_ip = r.event.peer_ip;
+  guest->heard_ms = now;
+  if (!was_listed) {
     Say(Severity::kWarning,
         "Node {} at {}:{} asks to join, but has not proven a password. If it belongs here, run CLUSTER MEET with its "
         "address, give it slots, or let it log in as a replica",
         id.view(), endpoint.ip, MainPort(endpoint));
-    guests.at(id).heard_ms = now;
     BroadcastPong(PongTo::kEverybody);
   }
-  const auto found = guests.find(id);
-  if (found == guests.end() || !SamePlace(found->second.endpoint, endpoint)) return;
   // Redis ignores the gossip in the pong that ends its handshake, so it gets a further one.
   if (!std::exchange(r.link->is_guests, true) && meets) SendPing(r.link_id, MessageType::kPong);
-  found->second.source_ip = r.event.peer_ip;
-  found->second.heard_ms = found->second.reported_ms = now;
+  // A node that was added through a guest sends the members no MEET. It is listed when its pings arrive.
+  for (const GossipEntry& entry : std::get<GossipBody>(r.message.body).entries) {
+    const bool is_reachable = !entry.id.empty() && (entry.flags & (kNoAddress | kHandshake | kFail | kPfail)) == 0;
+    if (is_reachable && !IsForgotten(entry.id) && guests.size() < kGuestsMax) AddGuest(entry.id);
+  }
 }
 
-bool Core::Impl::ListGuest(const NodeId& id, const Endpoint& endpoint) {
-  if (guests.size() >= kGuestsMax || nodes.Find(id) != nullptr || !IsNumericAddress(endpoint.ip)) return false;
-  return guests.try_emplace(id, Guest{.endpoint = endpoint, .listed_ms = now, .reported_ms = now}).second;
+// A guest sends MEET only once, so it is remembered while it is down, until its room is needed.
+void Core::Impl::AddGuest(const NodeId& id) {
+  if (guests.contains(id) || nodes.Find(id) != nullptr) return;
+  if (guests.size() >= kGuestsMax) {
+    const auto oldest =
+        std::ranges::min_element(guests, {}, [](const auto& entry) { return entry.second.reported_ms; });
+    if (IsListed(oldest->second)) return;
+    guests.erase(oldest);
+  }
+  guests.emplace(id, Guest{.added_ms = now});
+  WantSave();
+}
+
+bool Core::Impl::IsListed(const Guest& guest) const {
+  return guest.reported_ms != 0 && now - guest.reported_ms <= kGuestListedMs + options.node_timeout_ms;
+}
+
+const Guest* Core::Impl::FindListedGuest(const NodeId& id) const {
+  const auto found = guests.find(id);
+  return found != guests.end() && IsListed(found->second) ? &found->second : nullptr;
+}
+
+// Null if `id` is no guest, or is listed at another address.
+Guest* Core::Impl::ListGuest(const NodeId& id, const Endpoint& endpoint) {
+  const auto found = guests.find(id);
+  if (found == guests.end() || !IsNumericAddress(endpoint.ip)) return nullptr;
+  Guest& guest = found->second;
+  if (IsListed(guest) && !SamePlace(guest.endpoint, endpoint)) return nullptr;
+  guest.endpoint = endpoint;
+  guest.reported_ms = now;
+  return &guest;
 }
 
 // A guest that only members report would stay listed for ever.
 std::vector<Extensions::Guest> Core::Impl::GuestsToReport() const {
   std::vector<Extensions::Guest> reported;
   for (const auto& [id, guest] : guests)
-    if (guest.heard_ms != 0 && now - guest.heard_ms <= kGuestKeptMs) reported.push_back({id, guest.endpoint});
+    if (guest.heard_ms != 0 && now - guest.heard_ms <= kGuestListedMs) reported.push_back({id, guest.endpoint});
   return reported;
 }
 
 // The guests of another vendor must know each other, because one may become the other's replica.
 void Core::Impl::AddGuestsToGossip(GossipBody& body) const {
   for (const auto& [id, guest] : guests) {
+    if (!IsListed(guest)) continue;
     const Endpoint& e = guest.endpoint;
     body.entries.push_back({.id = id,
                             .ip = e.ip,
@@ -122,16 +171,9 @@ void Core::Impl::AddGuestsToGossip(GossipBody& body) const {
 
 void Core::Impl::LearnGuests(const Extensions& extensions) {
   for (const auto& [id, endpoint] : extensions.guests) {
-    if (!IsForgotten(id)) ListGuest(id, endpoint);
-    if (const auto found = guests.find(id); found != guests.end()) found->second.reported_ms = now;
+    if (!IsForgotten(id)) AddGuest(id);
+    ListGuest(id, endpoint);
   }
-}
-
-void Core::Impl::TickGuests() {
-  IsNew();
-  std::erase_if(guests, [this](const auto& entry) {
-    return now - entry.second.reported_ms > kGuestKeptMs + options.node_timeout_ms;
-  });
 }
 
 // ---- a guest becomes a member ----
@@ -149,7 +191,7 @@ void Core::Impl::AdmitGuest(NodeId id, std::string_view why) {
 }
 
 NodeView* Core::Impl::FindNamed(std::string_view id) {
-  if (NodeId::IsValid(id) && guests.contains(NodeId(id))) AdmitGuest(NodeId(id), "a client has named it");
+  if (NodeId::IsValid(id) && FindListedGuest(NodeId(id)) != nullptr) AdmitGuest(NodeId(id), "a client has named it");
   return nodes.FindByText(id);
 }
 
@@ -158,14 +200,17 @@ const NodeView* Core::FindNamed(Millis now, std::string_view id, Effects& effect
   return impl_->FindNamed(id);
 }
 
-bool Core::HasGuests() const { return !impl_->guests.empty(); }
+size_t Core::CountListedGuests() const {
+  const auto is_listed = [this](const auto& entry) { return impl_->IsListed(entry.second); };
+  return static_cast<size_t>(std::ranges::count_if(impl_->guests, is_listed));
+}
 
 // A guest can announce any address, so the one that it connects from counts.
 void Core::OnReplicaLogin(Millis now, std::string_view source_ip, uint16_t port, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   const auto has_port = [port](const Endpoint& e) { return port != 0 && (e.port == port || e.tls_port == port); };
   const auto guest = std::ranges::find_if(impl_->guests, [&](const auto& entry) {
-    return entry.second.source_ip == source_ip && has_port(entry.second.endpoint);
+    return impl_->IsListed(entry.second) && entry.second.source_ip == source_ip && has_port(entry.second.endpoint);
   });
   const auto is_there = [&](const NodeView* node) {
     return node->endpoint.ip == source_ip && has_port(node->endpoint) && !node->is(kNoAddress | kFail);

@@ -181,7 +181,7 @@ std::string Core::NodesText(Millis, Audience who) const {
     text += '\n';
   }
   for (const auto& [id, guest] : impl_->guests)
-    text += fmt::format("{} {}:{}@{} master,unproven - 0 {} 0 connected\n", id.view(), guest.endpoint.ip,
+    if (impl_->IsListed(guest)) text += fmt::format("{} {}:{}@{} master,unproven - 0 {} 0 connected\n", id.view(), guest.endpoint.ip,
                         PortFor(guest.endpoint, who), guest.endpoint.bus_port, UnixTime(guest.reported_ms));
   return text;
 }
@@ -213,6 +213,7 @@ std::string Core::Impl::StateText() const {
   role_return.AppendVariables(text);
   for (const NodeView* node : nodes.all())
     if (node->volume_lost) text += " volumeLost " + node->id.str();
+  for (const auto& [id, guest] : guests) text += " guest " + id.str();
   if (voters().version != 0) text += " voters " + voters().Text();
   electorate.AppendVariables(text);
   grantor.AppendVariables(text);
@@ -272,6 +273,7 @@ std::string Core::Impl::ParseState(std::string_view text) {
         voter.ParseVariable(fields[i], fields[i + 1]);
         role_return.ParseVariable(fields[i], fields[i + 1]);
         released_before_restart |= fields[i] == "released";
+        if (fields[i] == "guest" && NodeId::IsValid(fields[i + 1])) guests.try_emplace(NodeId(fields[i + 1]));
         if (NodeView* node = nodes.FindByText(fields[i + 1]); node != nullptr && fields[i] == "volumeLost")
           node->volume_lost = true;
       }

@@ -209,6 +209,7 @@ bool Core::Impl::CompleteHandshake(Received& r) {
       if (keyring.RemoveHolder(node->id)) Emit(SaveSecret{});
       node->proven = false;
       MoveTo(node, place);
+      MeetAgain(node);
       return false;
     }
     if (nodes.Find(r.header.sender)) return false;  // a temporary name of ours; never happens by chance

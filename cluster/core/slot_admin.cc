@@ -15,6 +15,7 @@ Error Core::AddSlots(Millis now, const SlotSet& slots, Effects& effects) {
   Impl::Turn turn(d, now, effects);
   const SlotSet busy = slots & d.assigned;
   if (busy.any()) return fmt::format("ERR Slot {} is already busy", FirstSlot(busy));
+  if (d.assigned.none() && d.nodes.size() == 1) d.first_slots_ms = now;
   for (size_t slot = FirstSlot(slots); slot < kSlotCount; slot = NextSlot(slots, slot)) {
     d.importing_from.Close(slot);  // now the real owner
     d.AssignSlot(static_cast<Slot>(slot), &d.me());

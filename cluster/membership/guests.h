@@ -18,8 +18,10 @@ struct Passwords {
 };
 
 struct Guest {
-  Endpoint endpoint;
-  Millis listed_ms = 0, reported_ms = 0;
+  Millis added_ms = 0;
+  // Of the last message from it or about it. Empty and 0 if this process has had none.
+  Endpoint endpoint = {};
+  Millis reported_ms = 0;
   // Of its own last message to this node. Empty and 0 if only a member has reported it.
   std::string source_ip = {};
   Millis heard_ms = 0;

@@ -189,7 +189,7 @@ void ClusterShell::Tick() {
   files_->saver().Cron();
   CarryOutReleased(held_->OnTick(loop_.now().mono_ms()));
   if (!has_slots()) return group_->NotifyIfChanged();
-  if (core_->HasGuests()) AdmitGuestsThatReplicate();
+  if (core_->CountListedGuests() != 0) AdmitGuestsThatReplicate();
   exports_->Cron();
   imports_->Cron();
   marks_->Cron();

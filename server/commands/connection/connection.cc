@@ -30,10 +30,19 @@ using protocol::ArgReader;
 
 constexpr std::string_view kWrongPass = "WRONGPASS invalid username-password pair or user is disabled.";
 
+constexpr std::string_view kHealthLogin = "health check";
+
+// May run what conf/tessera-health sends. CLIENT LIST shows the name, so it has no space.
+std::shared_ptr<const acl::User> HealthUser(const acl::Users& users) {
+  auto user = std::make_shared<acl::User>(*users.FindOrPowerless("(health)"));
+  for (const std::string_view rule : {"reset", "+ping", "+info", "+cluster|nodes", "+cluster|drain"}) user->Apply(rule);
+  return user;
+}
+
 // proxy-port forwards requests under the user's name, which this login lacks. Hashes hide the time of the comparison.
 bool IsLoginOfOwnProgram(const CommandContext& ctx, std::string_view user, std::string_view password) {
   const std::string expected(user == config::kSupervisorUser ? config::SupervisorPassword()
-                             : user == "health check"        ? ctx.config.health_password
+                             : user == kHealthLogin        ? ctx.config.health_password
                                                              : std::string_view());
   return !expected.empty() && !ctx.session.sees_one_server() &&
          config::PasswordHash(std::string(password)) == config::PasswordHash(expected);
@@ -52,7 +61,7 @@ void Auth(CommandContext& ctx) {
   }
   if (named && IsLoginOfOwnProgram(ctx, ctx.argv[1], ctx.argv[2])) {
     ctx.session.authenticated = true;
-    ctx.session.user = acl::User::Unjudged();
+    ctx.session.user = ctx.argv[1] == kHealthLogin ? HealthUser(ctx.services.users) : acl::User::Unjudged();
     return ctx.reply.Ok();
   }
   if (!named && ctx.services.users.default_user()->has_no_password())

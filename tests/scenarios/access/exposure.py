@@ -60,6 +60,7 @@ def test_the_health_check_has_a_login_of_its_own(options):
     server.call("CONFIG", "SET", "requirepass", "another")
     equal(stat.S_IMODE(file.stat().st_mode), 0o400)
     equal(logging_in(server, "health check", file.read_text()).info("server")["not_ready_because"], "")
+    contains(repr(server.client()("GET", "key")), "NOPERM")
 
 
 def test_a_restore_says_that_it_has_changed_the_password(options):

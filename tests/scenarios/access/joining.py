@@ -153,6 +153,48 @@ def test_a_node_with_another_password_joins_when_a_member_meets_it(options):
     eventually(lambda: all(flags_of(node, member) == ["master"] for member in cluster.servers), 60, "it is a member")
 
 
+def test_an_idle_node_lets_no_stranger_in(options):
+    cluster = working_cluster(options)
+    first, idle, stranger = cluster.servers[0], new_node(options.server, PASSWORD), new_node(options.reference)
+    for node in (first, idle):
+        stranger.call("CLUSTER", "MEET", node.host, node.port)
+    wait_until_unproven(stranger, [idle, *cluster.servers])
+    equal(flags_of(first, idle), [])
+
+
+def test_a_forgotten_node_joins_again_when_it_meets_a_member(options):
+    cluster = working_cluster(options)
+    members, node = cluster.running(), cluster.add_node(options.server)
+    eventually(lambda: all(flags_of(node, member) == ["master"] for member in members), 60, "it is a member")
+    for member in members:
+        member.call("CLUSTER", "FORGET", node_id(node))
+    eventually(
+        lambda: b"direction from" not in b" ".join(b" ".join(link[:2]) for link in node.call("CLUSTER", "LINKS")), 60, "no member calls"
+    )
+    node.call("CLUSTER", "MEET", members[0].host, members[0].port)
+    eventually(lambda: flags_of(node, members[0]) == ["master"], 60, "it is a member again")
+
+
+def test_an_unproven_node_outlasts_a_restart_of_all_members(options):
+    cluster = working_cluster(options)
+    members, node = cluster.running(), cluster.add_node(options.reference)
+    for member in members:
+        member.call("CLUSTER", "SAVECONFIG")
+        member.kill()
+    for member in members:
+        member.start()
+    wait_until_unproven(node, members)
+
+
+def test_a_node_can_be_added_through_an_unproven_one(options):
+    cluster = working_cluster(options)
+    members, first, second = cluster.running(), cluster.add_node(options.reference), cluster.add_server(options.reference)
+    cluster.redis_cli("--cluster", "add-node", second.address, first.address)
+    wait_until_unproven(second, members)
+    second.call("CLUSTER", "REPLICATE", node_id(members[0]))
+    wait_for_copy(second)
+
+
 def test_only_the_current_password_is_a_proof(options):
     cluster = working_cluster(options)
     first = cluster.servers[0]
