@@ -66,11 +66,11 @@ TEST_F(ConfigFile, DefaultsOfAnImageComeBeforeEverythingElse) {
   auto command_line = ParseCommandLine(std::vector<std::string_view>{"--timeout", "3"});
   command_line.defaults = "protected-mode no\ntimeout 7\n";
   ASSERT_FALSE(LoadConfig(options_, command_line, {}));
-  EXPECT_FALSE(config().protected_mode);
+  EXPECT_EQ(config().protected_mode, ProtectedMode::kNo);
   EXPECT_EQ(config().timeout, 3);
   command_line.file = Write("a.conf", "protected-mode yes\n");
   ASSERT_FALSE(LoadConfig(options_, command_line, {}));
-  EXPECT_TRUE(config().protected_mode);
+  EXPECT_EQ(config().protected_mode, ProtectedMode::kYes);
   command_line.defaults = "save 60 1000";
   command_line.file = Write("b.conf", "save 3600 1\n");
   ASSERT_FALSE(LoadConfig(options_, command_line, {}));

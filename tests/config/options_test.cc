@@ -44,7 +44,7 @@ TEST(Config, StartsAtTheDefaults) {
   const Config config;
   EXPECT_EQ(config.port, 6379);
   EXPECT_EQ(config.bind, (std::vector<std::string>{"*", "-::*"}));
-  EXPECT_TRUE(config.protected_mode);
+  EXPECT_EQ(config.protected_mode, ProtectedMode::kYes);
   EXPECT_EQ(config.appendfsync, AppendFsync::kEverySec);
   EXPECT_EQ(config.save, (std::vector<SavePoint>{{3600, 1}, {300, 100}, {60, 10000}}));
   EXPECT_EQ(config.client_output_buffer_limit[kClientReplica], (OutputBufferLimit{256 << 20, 64 << 20, 60}));

@@ -162,6 +162,7 @@ def test_an_idle_node_lets_no_stranger_in(options):
     equal(flags_of(first, idle), [])
 
 
+@pytest.mark.extended
 def test_a_forgotten_node_joins_again_when_it_meets_a_member(options):
     cluster = working_cluster(options)
     members, node = cluster.running(), cluster.add_node(options.server)
