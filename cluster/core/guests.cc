@@ -41,7 +41,7 @@ bool Core::Impl::IsCreatingCluster() const {
 
 bool Core::Impl::LetsAnyNodeJoin() const {
   const auto is_of_other_vendor = [this](const NodeView* node) {
-    return node != &me() && node->data_received_ms != 0 && node->abilities == 0;
+    return node != &me() && node->data_received_ms != 0 && node->abilities == 0 && !node->is(kFail | kNoAddress);
   };
   // The links of a group begin with a proof of their own.
   return !passwords.are_needed || options.in_group() || IsCreatingCluster() ||

@@ -151,6 +151,11 @@ std::string Options::Set(std::span<const std::string_view> pairs, const Caller& 
   return {};
 }
 
+void Options::SetDefault(std::string_view name, std::string_view text) {
+  std::string ignored;  // the caller sets the option too, and reports the error
+  SetOptionFromText(defaults_, *Find(name), text, ignored);
+}
+
 void Options::NoteStated(const Option& option) {
   stated_[std::string(option.name)] = OptionText(config_, option);
   if (has_read_file_) overriding_.insert(option.name);

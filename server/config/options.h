@@ -72,6 +72,8 @@ class Options {
   void set_config_file(std::string path) { config_file_ = std::move(path); }
   // What is in effect now need not be written into the file: it comes from the environment.
   void KeepAsDefaults() { defaults_ = config_; }
+  // The environment has a new value for this option.
+  void SetDefault(std::string_view name, std::string_view text);
 
   // The values that the start was given, for the options that some line or variable has named.
   using Texts = std::map<std::string, std::string, std::less<>>;

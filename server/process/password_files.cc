@@ -15,7 +15,8 @@
 namespace tessera {
 
 PasswordFiles::PasswordFiles(Services& services, Texts paths) : services_(services), paths_(std::move(paths)) {
-  if (!RequirepassApplies(services)) paths_.erase("requirepass");
+  // Otherwise masterauth would change before the user that it logs in as.
+  if (!paths_.contains("requirepass") || !RequirepassApplies(services)) paths_.clear();
   for (const std::string& option : paths_ | std::views::keys) passwords_[option] = services.options.stated().at(option);
 }
 
@@ -40,6 +41,7 @@ void PasswordFiles::Use(const Texts& passwords) {
   for (const auto& [option, password] : passwords) {
     if (password.empty() || std::exchange(passwords_[option], password) == password) continue;
     log::Notice("{} has a new password: setting {}", paths_.at(option), option);
+    services_.options.SetDefault(option, password);
     const std::string_view pair[] = {option, password};
     if (services_.bus != nullptr) {
       services_.bus->settings().OnPasswordFileChanged(option, password);

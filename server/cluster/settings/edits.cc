@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <ranges>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "server/cluster/settings/shared_changes.h"
@@ -28,6 +29,11 @@ std::string DigestOfValue(const std::optional<std::string>& value) {
 std::optional<std::string> ValueIn(const ConfigurationEdits::Values& values, std::string_view entry) {
   const auto found = values.find(entry);
   return found == values.end() ? std::nullopt : std::optional(found->second);
+}
+
+// The option changes the rules of users whose lines are the same.
+std::string_view ChannelMark(const config::Config& config) {
+  return config.acl_pubsub_default ? "allchannels" : "resetchannels";
 }
 
 uint64_t VersionIn(const shared::Entries& entries, const std::string& entry) {
@@ -81,11 +87,15 @@ void ConfigurationEdits::FindEdit(const cluster::settings::Saved& saved, const s
                                   const acl::Users& users) {
   const std::optional<std::string> value = ValueIn(values, entry);
   if (!IsEdited(saved, entry, value) || !MayReplaceEntry(entry, value, users)) return;
+  if (value && shared::IsOfKind(entry, shared::kUser) &&
+      !saved.last_applied.at(RecordName(entry)).contains(channel_mark_))
+    return;
   pending_[entry] = value.value_or("");
   versions_[entry] = VersionIn(saved.state.entries, entry);
 }
 
 void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
+  channel_mark_ = ChannelMark(services_.config);
   Values values = RulesOf(services_.users);
   users_at_start_.insert_range(values | std::views::keys);
   for (const auto& [name, value] : services_.options.stated()) values[shared::EntryName(shared::kOption, name)] = value;
@@ -93,9 +103,14 @@ void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
   for (const std::string& entry : EditableEntries(saved.state.entries)) FindEdit(saved, entry, values, services_.users);
 }
 
-void ConfigurationEdits::OnUsersRead(const cluster::settings::Saved& saved, const acl::Users& users) {
+void ConfigurationEdits::OnUsersRead(cluster::settings::Agent& agent, const acl::Users& users) {
   const Values values = RulesOf(users);
   const auto is_user = [](const auto& named) { return shared::IsOfKind(named.first, shared::kUser); };
+  // No start has created this file again.
+  std::erase_if(overwritten_, is_user);
+  Record(agent);
+  const cluster::settings::Saved& saved = agent.saved();
+  channel_mark_ = ChannelMark(services_.config);
   std::erase_if(configured_, is_user);
   std::erase_if(pending_, is_user);
   for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
@@ -135,7 +150,7 @@ std::function<void()> ConfigurationEdits::BeforeWriting(File file) {
   for (const auto& [entry, digest] : written)
     configured_.try_emplace(entry, std::set{std::string(kUnnamed)}).first->second.insert(digest);
   return [this, decided] {
-    for (const auto& [entry, digest] : decided) configured_[entry] = {digest};
+    for (const auto& [entry, digest] : decided) overwritten_[entry].merge(std::exchange(configured_[entry], {digest}));
   };
 }
 
@@ -147,7 +162,12 @@ void ConfigurationEdits::DropOvertaken(const shared::Entries& entries) {
 }
 
 void ConfigurationEdits::OnShared(const Values& edits) {
-  std::erase_if(pending_, [&edits](const auto& edit) { return ValueIn(edits, edit.first) == edit.second; });
+  for (const auto& [entry, value] : edits) {
+    if (ValueIn(pending_, entry) != value) continue;
+    pending_.erase(entry);
+    // The operator keeps this setting in the configuration, so a return to an earlier value is a rollback.
+    earlier_.erase(entry);
+  }
 }
 
 bool ConfigurationEdits::Overrides(std::string_view entry) const {
@@ -176,9 +196,10 @@ void ConfigurationEdits::Record(cluster::settings::Agent& agent) {
   for (const std::string& entry : EditableEntries(agent.state().entries)) {
     if (pending_.contains(entry)) continue;
     std::string& record = records[RecordName(entry)] = configured_.contains(entry) ? "" : kUnnamed;
-    for (const Digests* digests : {&configured_, &earlier_})
+    for (const Digests* digests : {&configured_, &overwritten_, &earlier_})
       if (const auto found = digests->find(entry); found != digests->end())
         record += fmt::format(" {}", fmt::join(found->second, " "));
+    if (shared::IsOfKind(entry, shared::kUser)) record += fmt::format(" {}", channel_mark_);
   }
   if (records != agent.saved().last_applied) agent.ChangeSaved().last_applied = std::move(records);
 }

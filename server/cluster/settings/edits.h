@@ -1,10 +1,12 @@
 // Finds the settings that the operator has edited in this node's configuration. An edited value replaces the shared
 // entry of that setting, on all nodes.
 //
-// For each shared option and user, the node's file has a record: the digests of the values that are no edit. Those are
-// the value that the configuration is known to have, and the passwords and rules that the entry has had during this
-// run. A configuration that was brought up to date once must not bring a revoked password back. Without a record,
-// nothing is known and the entry stays. Owned by SettingsShell; loop thread.
+// For each shared option and user, the node's file has a record: the digests of the values that are no edit.
+//   - The value that the configuration is known to have.
+//   - The value that it had before this run wrote the file. Containers often create the file again at each start.
+//   - The passwords and rules that the entry has had during this run, since this node's last edit. A configuration that
+//     was brought up to date once must not bring a revoked password back.
+// Without a record, nothing is known and the entry stays. Owned by SettingsShell; loop thread.
 #pragma once
 
 #include <cstdint>
@@ -38,7 +40,7 @@ class ConfigurationEdits {
   // Before any entry is applied.
   void Start(const cluster::settings::Saved& saved);
   // ACL LOAD has read these users.
-  void OnUsersRead(const cluster::settings::Saved& saved, const acl::Users& users);
+  void OnUsersRead(cluster::settings::Agent& agent, const acl::Users& users);
   void OnPasswordFileChanged(std::string_view option, const std::string& password);
   // The values in effect are being written to the file. Call the result if that succeeds.
   std::function<void()> BeforeWriting(File file);
@@ -66,7 +68,8 @@ class ConfigurationEdits {
 
   const Services& services_;
   Digests configured_;  // several while a write may or may not have succeeded; none for a setting that is not named
-  Digests earlier_;
+  Digests overwritten_, earlier_;
+  std::string_view channel_mark_;  // names the acl-pubsub-default with which the users were read
   std::set<std::string> users_at_start_;
   Values pending_;
   std::map<std::string, uint64_t> versions_;  // of the entries, when their edits were found

@@ -145,7 +145,8 @@ void SettingsShell::Tick() {
     agent_->ChangeSaved().last_applied.erase(kOutdatedAofBase);
   LearnLiveEntries();
   agent_->Tick(now_ms);
-  if (!edits_.pending().empty() && agent_->caught_up() && now_ms >= next_edits_ms_) ShareEdits();
+  // The others may have had the same edit, and can then no longer log in here. A proposal fetches their entries.
+  if (!edits_.pending().empty() && now_ms >= next_edits_ms_ && (agent_->caught_up() || IsBehind())) ShareEdits();
   const bool is_behind = MayDifferFromOthers(shell_.core(), state().stamp) && IsBehind();
   behind_since_ms_ = !is_behind ? 0 : behind_since_ms_ != 0 ? behind_since_ms_ : now_ms;
   const bool lags = is_behind && now_ms - behind_since_ms_ > kBehindToleratedMs;
@@ -242,7 +243,7 @@ std::function<void()> SettingsShell::BeforeWriting(ConfigurationEdits::File file
 }
 
 void SettingsShell::OnUsersRead(const acl::Users& users) {
-  edits_.OnUsersRead(agent_->saved(), users);
+  edits_.OnUsersRead(*agent_, users);
   RecordConfiguration();
 }
 

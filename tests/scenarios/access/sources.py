@@ -226,7 +226,7 @@ def test_what_the_server_has_written_is_no_edit(options):
     equal((option(server, "maxmemory-samples"), accepts(server, "shop", "secret"), accepts(server, "two")), ("8", False, False))
 
 
-def test_an_edit_back_to_the_first_value_counts(options):
+def test_files_that_are_created_again_undo_no_change(options):
     server, configuration, users = node_with_files(options, "maxmemory-samples 6\n")
     server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "shop", "on", ">secret")
     server.call("CLUSTER", "APPLY", "CONFIG", "SET", "maxmemory-samples", 7)
@@ -235,8 +235,44 @@ def test_an_edit_back_to_the_first_value_counts(options):
     equal(server.terminate(), 0)
     configuration.write_text("maxmemory-samples 6\n")
     users.write_text("")
-    all_have([server.start()], "maxmemory-samples", "6")
+    all_have([server.start()], "maxmemory-samples", "7")
+    assert accepts(server, "shop", "secret")
+    server.call("ACL", "SAVE")
+    users.write_text("")
+    server.call("ACL", "LOAD")
     assert not accepts(server, "shop", "secret")
+
+
+def test_a_restored_file_revokes_a_password(options):
+    server, _, users = node_with_files(options, users="user app on >first\n")
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "app", "on")
+    for password, other in (("second", "first"), ("first", "second")):
+        users.write_text(f"user app on >{password}\n")
+        server.call("ACL", "LOAD")
+        eventually(lambda: server.log().count("All nodes now have") == 1 + (password == "first"), 60, "the edit is shared")
+        equal((accepts(server, "app", password), accepts(server, "app", other)), (True, False))
+
+
+def test_an_edit_of_the_channel_default_is_no_edit_of_a_user(options):
+    server, configuration, _ = node_with_files(options, users="user leaver on >secret\n")
+    server.call("CLUSTER", "APPLY", "ACL", "DELUSER", "leaver")
+    configuration.write_text("acl-pubsub-default allchannels\n")
+    restart_cleanly(server)
+    assert not accepts(server, "leaver", "secret")
+
+
+def test_config_rewrite_does_not_copy_the_password_file(options):
+    file, configuration = (pathlib.Path(temporary_directory(), name) for name in ("password", "tessera.conf"))
+    file.write_text("one")
+    configuration.touch()
+    os.environ["TESSERA_PASSWORD_FILE"] = str(file)
+    server = Server(options.server, config_file=str(configuration)).start()
+    file.write_text("two")
+    eventually(lambda: accepts(server, "two"), 60, "the server follows the file")
+    logging_in(server, "two").call("CONFIG", "REWRITE")
+    file.write_text("three")
+    restart([logging_in(server, "three")])
+    equal((accepts(server, "two"), accepts(server, "three")), (False, True))
 
 
 def test_a_configuration_that_is_behind_brings_no_password_back(options):
@@ -263,14 +299,19 @@ def test_acl_load_shares_an_edited_user(options):
     eventually(lambda: all(accepts(node, "app", "new") for node in group.nodes), 60, "all members have the new password")
 
 
-def test_the_nodes_own_user_can_be_edited(options):
+@pytest.mark.parametrize("is_one_late", [False, True])
+def test_the_nodes_own_user_can_be_edited(options, is_one_late):
     def login(password):
         return {"masteruser": "node", "masterauth": password, "user": f"node on >{password} ~* &* +@all".split()}
 
     servers = Shards(options.server, **login("old")).servers
     servers[0].call("CLUSTER", "APPLY", "ACL", "SETUSER", "node", "-keys")
     servers[0].call("CLUSTER", "APPLY", "ACL", "SETUSER", "default", "-@all", "+ping", "+info")
-    restart(servers, **login("new"))
+    if is_one_late:
+        servers[2].kill()
+        restart(servers[:2], **login("new"), cluster_node_timeout=1000)
+        eventually(lambda: any("All nodes now have" in server.log() for server in servers), 60, "two nodes share the edit")
+    restart(servers[2:] if is_one_late else servers, **login("new"))
     for server in servers:
         eventually(lambda: accepts(server, "node", "new") and not accepts(server, "node", "old"), 60, "the edit is in effect")
 
