@@ -170,6 +170,8 @@ def test_before_authentication(options):
     for words, (answer, _) in zip(names, answers):
         if words[0] in open_to_all:
             assert answer.startswith((b"-", b"+OK", b"+RESET")), (words, answer)
+        elif words == ["cluster", "syncjoin"]:  # its proof replaces the login
+            assert REFUSED.fullmatch(answer) or answer.startswith(b"-ERR its password"), answer
         else:
             assert REFUSED.fullmatch(answer), (words, answer)
     with ours.client() as client:
