@@ -237,13 +237,15 @@ void Core::Impl::LearnGossip(const Header& header, const GossipBody& body, NodeV
       // Who is about to tell its name here need not be dialled twice.
       if (HandshakeInProgress(g.ip, options.tls_cluster ? tls_port : port, g.bus_port)) continue;
       uint16_t flags = static_cast<uint16_t>(RoleIn(g.flags) | (g.flags & (kFail | kNoFailover)));
+      const bool was_guest = guests.contains(g.id);
       node = AddNode(g.id, flags);
       node->endpoint.ip = g.ip;
       node->endpoint.port = port;
       node->endpoint.tls_port = tls_port;
       node->endpoint.bus_port = g.bus_port;
       if (joining.active()) node->flags |= kMeet;
-      OpenLinkTo(node);
+      // Its primary may be getting its first slot from this node. A Valkey replica would follow this node's late claim.
+      if (!was_guest) OpenLinkTo(node);
       Say(Severity::kVerbose, "Node {} was introduced by {}; connecting to it", NodeName(*node), NodeName(*sender));
       WantSave();
       continue;

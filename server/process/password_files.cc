@@ -21,6 +21,12 @@ PasswordFiles::PasswordFiles(Services& services, Texts paths) : services_(servic
 }
 
 void PasswordFiles::Check() {
+  // CONFIG REWRITE must not copy a password that another node's file has had first. It would override this node's file.
+  // Another node's file may have changed first. If CONFIG REWRITE copied that password, it would override this file.
+  if (services_.bus != nullptr)
+    for (const std::string& option : paths_ | std::views::keys)
+      if (const std::string* body = shared::BodyOf(services_.bus->settings().state().entries, shared::kOption, option))
+        services_.options.SetDefault(option, *body);
   FileWorker& worker = services_.small_files.passwords;
   if (paths_.empty() || worker.is_busy()) return;
   const auto passwords = std::make_shared<Texts>();

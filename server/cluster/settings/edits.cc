@@ -3,20 +3,26 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <ranges>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "server/cluster/settings/shared_changes.h"
+#include "server/config/config_file.h"
 #include "server/config/password_hash.h"
 #include "server/config/supervision.h"
+#include "server/config/text_file.h"
+#include "server/execution/user_file.h"
 
 namespace tessera {
 namespace {
 
 constexpr std::string_view kRecordPrefix = "configured ";
 constexpr std::string_view kUnnamed = "-";
+// In a record, the values from before a write follow it.
+constexpr char kOverwrittenMark = '|';
 constexpr size_t kDigestDigits = 16;
 constexpr std::string_view kRequirepassEntry = "orequirepass", kDefaultUserEntry = "udefault";
 
@@ -83,39 +89,70 @@ bool ConfigurationEdits::MayReplaceEntry(const std::string& entry, const std::op
   return value && !(entry == "omasterauth" && value->empty());
 }
 
-void ConfigurationEdits::FindEdit(const cluster::settings::Saved& saved, const std::string& entry, const Values& values,
+void ConfigurationEdits::NoteEdit(const cluster::settings::Saved& saved, const std::string& entry, const Values& values,
                                   const acl::Users& users) {
   const std::optional<std::string> value = ValueIn(values, entry);
-  if (!IsEdited(saved, entry, value) || !MayReplaceEntry(entry, value, users)) return;
-  if (value && shared::IsOfKind(entry, shared::kUser) &&
-      !saved.last_applied.at(RecordName(entry)).contains(channel_mark_))
-    return;
+  if (!MayReplaceEntry(entry, value, users)) return;
   pending_[entry] = value.value_or("");
   versions_[entry] = VersionIn(saved.state.entries, entry);
 }
 
-void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
-  channel_mark_ = ChannelMark(services_.config);
-  Values values = RulesOf(services_.users);
-  users_at_start_.insert_range(values | std::views::keys);
-  for (const auto& [name, value] : services_.options.stated()) values[shared::EntryName(shared::kOption, name)] = value;
-  for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
-  for (const std::string& entry : EditableEntries(saved.state.entries)) FindEdit(saved, entry, values, services_.users);
+// What the same lines mean with the other value of acl-pubsub-default.
+ConfigurationEdits::Values ConfigurationEdits::RulesWithOtherChannels() const {
+  const config::Config& config = services_.config;
+  acl::Users users(services_.commands);
+  users.SetPubsubDefault(!config.acl_pubsub_default);
+  users.default_user()->SetOnlyPassword(config.requirepass);
+  if (!config.aclfile.empty()) (void)services_.user_file.Read(users);
+  for (const config::UserLine& line : config.users)
+    (void)users.Define(line.name, std::vector<std::string_view>(line.rules.begin(), line.rules.end()));
+  return RulesOf(users);
 }
 
-void ConfigurationEdits::OnUsersRead(cluster::settings::Agent& agent, const acl::Users& users) {
-  const Values values = RulesOf(users);
-  const auto is_user = [](const auto& named) { return shared::IsOfKind(named.first, shared::kUser); };
-  // No start has created this file again.
-  std::erase_if(overwritten_, is_user);
-  Record(agent);
-  const cluster::settings::Saved& saved = agent.saved();
+// An ACL file has no comments, but ACL SAVE writes a rule that people do not.
+bool ConfigurationEdits::AreUsersInWrittenFile() const {
+  const std::string& aclfile = services_.config.aclfile;
+  const std::string& path = aclfile.empty() ? services_.options.config_file() : aclfile;
+  std::error_code error;
+  return std::filesystem::is_regular_file(path, error) &&
+         config::ReadFile(path).value_or("").contains(aclfile.empty() ? config::kRewriteSignature : "sanitize-payload");
+}
+
+void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users,
+                                       bool is_written_file) {
+  const Values rules = RulesOf(users);
+  for (const auto& [entry, text] : rules) configured_[entry] = {DigestOfValue(text)};
   channel_mark_ = ChannelMark(services_.config);
-  std::erase_if(configured_, is_user);
-  std::erase_if(pending_, is_user);
+  std::optional<Values> other_rules;
+  for (const std::string& entry : saved.state.entries | std::views::keys) {
+    const auto record = saved.last_applied.find(RecordName(entry));
+    if (!shared::IsOfKind(entry, shared::kUser) || record == saved.last_applied.end()) continue;
+    std::string_view known = record->second;
+    if (is_written_file) known = known.substr(0, known.find(kOverwrittenMark));
+    const bool has_same_channels = known.contains(channel_mark_);
+    if (!has_same_channels && !other_rules) other_rules = RulesWithOtherChannels();
+    if (!known.contains(DigestOfValue(ValueIn(has_same_channels ? rules : *other_rules, entry))))
+      NoteEdit(saved, entry, rules, users);
+  }
+}
+
+void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
+  users_at_start_.insert_range(RulesOf(services_.users) | std::views::keys);
+  FindUserEdits(saved, services_.users, AreUsersInWrittenFile());
+  Values values;
+  for (const auto& [name, value] : services_.options.stated()) values[shared::EntryName(shared::kOption, name)] = value;
   for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
-  for (const auto& named : saved.state.entries)
-    if (is_user(named)) FindEdit(saved, named.first, values, users);
+  for (const std::string& entry : EditableEntries(saved.state.entries))
+    if (shared::IsOfKind(entry, shared::kOption) && IsEdited(saved, entry, ValueIn(values, entry)))
+      NoteEdit(saved, entry, values, services_.users);
+}
+
+void ConfigurationEdits::OnUsersRead(const cluster::settings::Saved& saved, const acl::Users& users) {
+  const auto is_user = [](const auto& named) { return shared::IsOfKind(named.first, shared::kUser); };
+  for (Digests* digests : {&configured_, &overwritten_}) std::erase_if(*digests, is_user);
+  std::erase_if(pending_, is_user);
+  // No start has created the file again.
+  FindUserEdits(saved, users, /*is_written_file=*/true);
 }
 
 // Another node's file may have had this password, and a later one, before.
@@ -176,14 +213,20 @@ bool ConfigurationEdits::Overrides(std::string_view entry) const {
 }
 
 void ConfigurationEdits::RememberPasswords(const shared::Entries& entries) {
+  Digests current;
   for (const auto& [name, entry] : entries) {
     const bool is_password =
         shared::IsOfKind(name, shared::kOption) && config::Options::IsSensitive(shared::OwnName(name));
     if (entry.body.empty() || !(is_password || shared::IsOfKind(name, shared::kUser))) continue;
-    earlier_[name].insert(DigestOfValue(entry.body));
+    current[name].insert(DigestOfValue(entry.body));
     if (name != kDefaultUserEntry) continue;
     for (const std::string_view rule : protocol::SplitWords(entry.body, " "))
-      if (rule.starts_with('#')) earlier_[std::string(kRequirepassEntry)].emplace(rule.substr(1, kDigestDigits));
+      if (rule.starts_with('#')) current[std::string(kRequirepassEntry)].emplace(rule.substr(1, kDigestDigits));
+  }
+  for (auto& [name, digests] : current) {
+    if (const auto own = configured_.find(name); own != configured_.end() && own->second == digests)
+      earlier_.erase(name);
+    earlier_[name].merge(digests);
   }
 }
 
@@ -196,10 +239,15 @@ void ConfigurationEdits::Record(cluster::settings::Agent& agent) {
   for (const std::string& entry : EditableEntries(agent.state().entries)) {
     if (pending_.contains(entry)) continue;
     std::string& record = records[RecordName(entry)] = configured_.contains(entry) ? "" : kUnnamed;
-    for (const Digests* digests : {&configured_, &overwritten_, &earlier_})
-      if (const auto found = digests->find(entry); found != digests->end())
+    const auto append = [&](const Digests& digests) {
+      if (const auto found = digests.find(entry); found != digests.end())
         record += fmt::format(" {}", fmt::join(found->second, " "));
+    };
+    append(configured_);
+    append(earlier_);
     if (shared::IsOfKind(entry, shared::kUser)) record += fmt::format(" {}", channel_mark_);
+    record += kOverwrittenMark;
+    append(overwritten_);
   }
   if (records != agent.saved().last_applied) agent.ChangeSaved().last_applied = std::move(records);
 }

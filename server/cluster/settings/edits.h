@@ -3,9 +3,10 @@
 //
 // For each shared option and user, the node's file has a record: the digests of the values that are no edit.
 //   - The value that the configuration is known to have.
-//   - The value that it had before this run wrote the file. Containers often create the file again at each start.
-//   - The passwords and rules that the entry has had during this run, since this node's last edit. A configuration that
-//     was brought up to date once must not bring a revoked password back.
+//   - The passwords and rules that the entry has had during this run, since the configuration last had its value. A
+//     configuration that was brought up to date once must not bring a revoked password back.
+//   - The value that it had before this run wrote the file. Containers often create the file again at each start. For a
+//     user, this counts only if the file shows no sign that a server has written it.
 // Without a record, nothing is known and the entry stays. Owned by SettingsShell; loop thread.
 #pragma once
 
@@ -40,7 +41,7 @@ class ConfigurationEdits {
   // Before any entry is applied.
   void Start(const cluster::settings::Saved& saved);
   // ACL LOAD has read these users.
-  void OnUsersRead(cluster::settings::Agent& agent, const acl::Users& users);
+  void OnUsersRead(const cluster::settings::Saved& saved, const acl::Users& users);
   void OnPasswordFileChanged(std::string_view option, const std::string& password);
   // The values in effect are being written to the file. Call the result if that succeeds.
   std::function<void()> BeforeWriting(File file);
@@ -62,7 +63,10 @@ class ConfigurationEdits {
   Values RulesOf(const acl::Users& users) const;
   bool MayReplaceEntry(const std::string& entry, const std::optional<std::string>& value,
                        const acl::Users& users) const;
-  void FindEdit(const cluster::settings::Saved& saved, const std::string& entry, const Values& values,
+  Values RulesWithOtherChannels() const;
+  bool AreUsersInWrittenFile() const;
+  void FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users, bool is_written_file);
+  void NoteEdit(const cluster::settings::Saved& saved, const std::string& entry, const Values& values,
                 const acl::Users& users);
   void RememberPasswords(const shared::Entries& entries);
 

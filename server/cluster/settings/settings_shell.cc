@@ -243,7 +243,7 @@ std::function<void()> SettingsShell::BeforeWriting(ConfigurationEdits::File file
 }
 
 void SettingsShell::OnUsersRead(const acl::Users& users) {
-  edits_.OnUsersRead(*agent_, users);
+  edits_.OnUsersRead(agent_->saved(), users);
   RecordConfiguration();
 }
 

@@ -100,6 +100,8 @@ def test_redis_cli_adds_a_shard_of_another_server(options):
     members, primary = cluster.running(), cluster.add_node(options.reference)
     wait_until_unproven(primary, members)
     replica = cluster.add_node(options.reference, primary)
+    # In any cluster, a ping at the wrong moment can make a Valkey replica follow the former owner of the first slot.
+    replica.call("CONFIG", "SET", "cluster-allow-replica-migration", "no")
     give_first_slots(cluster, primary)
     wait_for_copy(replica)
     equal([flags_of(replica, member) for member in members], [["slave"]] * 3)

@@ -243,6 +243,20 @@ def test_files_that_are_created_again_undo_no_change(options):
     assert not accepts(server, "shop", "secret")
 
 
+@pytest.mark.parametrize("command", ["ACL SAVE", "CONFIG REWRITE"])
+def test_a_user_that_is_removed_from_a_written_file_is_deleted(options, command):
+    server, configuration, users = node_with_files(options)
+    if command == "CONFIG REWRITE":
+        restart([server], aclfile=None)
+        wait_until_ready([server])
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "shop", "on", ">secret")
+    server.call(*command.split())
+    for file in (configuration, users):
+        file.write_text("".join(line for line in file.read_text().splitlines(True) if "user shop" not in line))
+    restart_cleanly(server)
+    assert not accepts(server, "shop", "secret")
+
+
 def test_a_restored_file_revokes_a_password(options):
     server, _, users = node_with_files(options, users="user app on >first\n")
     server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "app", "on")
@@ -254,11 +268,13 @@ def test_a_restored_file_revokes_a_password(options):
 
 
 def test_an_edit_of_the_channel_default_is_no_edit_of_a_user(options):
-    server, configuration, _ = node_with_files(options, users="user leaver on >secret\n")
+    server, configuration, users = node_with_files(options, users="user leaver on >secret\nuser app on >old\n")
     server.call("CLUSTER", "APPLY", "ACL", "DELUSER", "leaver")
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "app", "+get")
     configuration.write_text("acl-pubsub-default allchannels\n")
+    users.write_text("user leaver on >secret\nuser app on >new\n")
     restart_cleanly(server)
-    assert not accepts(server, "leaver", "secret")
+    equal([accepts(server, *login) for login in (["leaver", "secret"], ["app", "old"], ["app", "new"])], [False, False, True])
 
 
 def test_config_rewrite_does_not_copy_the_password_file(options):
@@ -297,6 +313,10 @@ def test_acl_load_shares_an_edited_user(options):
     group.nodes[1].call("ACL", "LOAD")
     assert not accepts(group.nodes[1], "app", "old")
     eventually(lambda: all(accepts(node, "app", "new") for node in group.nodes), 60, "all members have the new password")
+    for password in ("new", "old"):
+        files[2].write_text(f"user app on >{password}\n")
+        group.nodes[2].call("ACL", "LOAD")
+    eventually(lambda: not any(accepts(node, "app", "new") for node in group.nodes), 60, "another member's rollback counts")
 
 
 @pytest.mark.parametrize("is_one_late", [False, True])
