@@ -37,6 +37,10 @@ std::optional<std::string> ValueIn(const ConfigurationEdits::Values& values, std
   return found == values.end() ? std::nullopt : std::optional(found->second);
 }
 
+std::string_view KnownIn(std::string_view record, bool is_written_file) {
+  return is_written_file ? record.substr(0, record.find(kOverwrittenMark)) : record;
+}
+
 // The option changes the rules of users whose lines are the same.
 std::string_view ChannelMark(const config::Config& config) {
   return config.acl_pubsub_default ? "allchannels" : "resetchannels";
@@ -109,13 +113,16 @@ ConfigurationEdits::Values ConfigurationEdits::RulesWithOtherChannels() const {
   return RulesOf(users);
 }
 
-// An ACL file has no comments, but ACL SAVE writes a rule that people do not.
-bool ConfigurationEdits::AreUsersInWrittenFile() const {
-  const std::string& aclfile = services_.config.aclfile;
-  const std::string& path = aclfile.empty() ? services_.options.config_file() : aclfile;
+// Returns whether the file stems from one that this node has written.
+bool ConfigurationEdits::RecallFile(const cluster::settings::Saved& saved, const std::string& name,
+                                    const std::string& path, std::string_view sign) {
   std::error_code error;
-  return std::filesystem::is_regular_file(path, error) &&
-         config::ReadFile(path).value_or("").contains(aclfile.empty() ? config::kRewriteSignature : "sanitize-payload");
+  const std::string text = std::filesystem::is_regular_file(path, error) ? config::ReadFile(path).value_or("") : "";
+  const std::string digest = DigestOfValue(text);
+  const auto original = saved.last_applied.find(name);
+  const bool is_written = original != saved.last_applied.end() && original->second != digest && text.contains(sign);
+  originals_[name] = is_written ? original->second : digest;
+  return is_written;
 }
 
 void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users,
@@ -127,8 +134,7 @@ void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, co
   for (const std::string& entry : saved.state.entries | std::views::keys) {
     const auto record = saved.last_applied.find(RecordName(entry));
     if (!shared::IsOfKind(entry, shared::kUser) || record == saved.last_applied.end()) continue;
-    std::string_view known = record->second;
-    if (is_written_file) known = known.substr(0, known.find(kOverwrittenMark));
+    const std::string_view known = KnownIn(record->second, is_written_file);
     const bool has_same_channels = known.contains(channel_mark_);
     if (!has_same_channels && !other_rules) other_rules = RulesWithOtherChannels();
     if (!known.contains(DigestOfValue(ValueIn(has_same_channels ? rules : *other_rules, entry))))
@@ -137,19 +143,34 @@ void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, co
 }
 
 void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
+  const std::string& aclfile = services_.config.aclfile;
+  const bool are_options_written =
+      RecallFile(saved, "original configuration", services_.options.config_file(), config::kRewriteSignature);
+  // An ACL file has no comments, but ACL SAVE writes a rule that people do not.
+  const bool are_users_written =
+      aclfile.empty() ? are_options_written : RecallFile(saved, "original users", aclfile, "sanitize-payload");
   users_at_start_.insert_range(RulesOf(services_.users) | std::views::keys);
-  FindUserEdits(saved, services_.users, AreUsersInWrittenFile());
+  FindUserEdits(saved, services_.users, are_users_written);
   Values values;
   for (const auto& [name, value] : services_.options.stated()) values[shared::EntryName(shared::kOption, name)] = value;
   for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
-  for (const std::string& entry : EditableEntries(saved.state.entries))
-    if (shared::IsOfKind(entry, shared::kOption) && IsEdited(saved, entry, ValueIn(values, entry)))
+  for (const std::string& entry : EditableEntries(saved.state.entries)) {
+    const auto record = saved.last_applied.find(RecordName(entry));
+    if (record == saved.last_applied.end()) continue;
+    const bool is_user = shared::IsOfKind(entry, shared::kUser);
+    const bool is_written = is_user ? are_users_written : are_options_written;
+    const std::string_view known = KnownIn(record->second, is_written);
+    for (const std::string_view digest :
+         protocol::SplitWords(std::string_view(record->second).substr(known.size()), " |"))
+      overwritten_[entry].emplace(digest);
+    if (!is_user && !known.contains(DigestOfValue(ValueIn(values, entry))))
       NoteEdit(saved, entry, values, services_.users);
+  }
 }
 
 void ConfigurationEdits::OnUsersRead(const cluster::settings::Saved& saved, const acl::Users& users) {
   const auto is_user = [](const auto& named) { return shared::IsOfKind(named.first, shared::kUser); };
-  for (Digests* digests : {&configured_, &overwritten_}) std::erase_if(*digests, is_user);
+  std::erase_if(configured_, is_user);
   std::erase_if(pending_, is_user);
   // No start has created the file again.
   FindUserEdits(saved, users, /*is_written_file=*/true);
@@ -249,6 +270,8 @@ void ConfigurationEdits::Record(cluster::settings::Agent& agent) {
     record += kOverwrittenMark;
     append(overwritten_);
   }
+  if (!overwritten_.empty() && !agent.state().entries.empty())
+    for (const auto& [name, digest] : originals_) records[name] = digest;
   if (records != agent.saved().last_applied) agent.ChangeSaved().last_applied = std::move(records);
 }
 
