@@ -115,17 +115,16 @@ std::string RewrittenText(const Config& config, std::string_view old_text, bool 
     }
   }
 
-  const auto sign = [&] {
-    if (!std::exchange(has_signature, true)) lines.insert(lines.end(), {"", std::string(kRewriteSignature)});
-  };
-  // The next start must know whether it has this file, or one that was created again. See cluster/settings/edits.h.
-  if (config.has_bus()) sign();
   const auto put = [&](std::deque<size_t>& free_places, const SpecialKind::Line& line) {
     if (!free_places.empty()) {
       lines[free_places.front()] = line.text;
       free_places.pop_front();
     } else if (line.force || with_defaults) {
-      sign();
+      if (!has_signature) {
+        lines.emplace_back();
+        lines.emplace_back(kRewriteSignature);
+        has_signature = true;
+      }
       lines.push_back(line.text);
     }
   };

@@ -3,26 +3,25 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <ranges>
 #include <span>
 #include <utility>
 #include <vector>
 
+#include "server/base/one_line.h"
 #include "server/cluster/settings/shared_changes.h"
-#include "server/config/config_file.h"
 #include "server/config/password_hash.h"
 #include "server/config/supervision.h"
-#include "server/config/text_file.h"
 #include "server/execution/user_file.h"
+#include "server/records/log.h"
 
 namespace tessera {
 namespace {
 
 constexpr std::string_view kRecordPrefix = "configured ";
 constexpr std::string_view kUnnamed = "-";
-// In a record, the values from before a write follow it.
-constexpr char kOverwrittenMark = '|';
+// These divide the three parts of a record.
+constexpr char kEarlierMark = ';', kOverwrittenMark = '|';
 constexpr size_t kDigestDigits = 16;
 constexpr std::string_view kRequirepassEntry = "orequirepass", kDefaultUserEntry = "udefault";
 
@@ -37,8 +36,24 @@ std::optional<std::string> ValueIn(const ConfigurationEdits::Values& values, std
   return found == values.end() ? std::nullopt : std::optional(found->second);
 }
 
-std::string_view KnownIn(std::string_view record, bool is_written_file) {
-  return is_written_file ? record.substr(0, record.find(kOverwrittenMark)) : record;
+std::string_view From(char mark, std::string_view record) {
+  return record.substr(std::min(record.find(mark), record.size()));
+}
+
+// As IsEdited. The operator may have meant a return to a former value, so the log says that it has no effect.
+bool CheckForEdit(const cluster::settings::Saved& saved, const std::string& entry,
+                  const std::optional<std::string>& value) {
+  if (IsEdited(saved, entry, value)) return true;
+  const std::string_view record = saved.last_applied.at(RecordName(entry));
+  const bool is_user = shared::IsOfKind(entry, shared::kUser);
+  const bool is_former = !record.substr(0, record.find(kEarlierMark)).contains(DigestOfValue(value));
+  const auto stored = saved.state.entries.find(entry);
+  const bool differs = stored == saved.state.entries.end() || stored->second.body != value.value_or("");
+  if (is_former && differs && (value || is_user))
+    log::Warning(
+        "The configuration has a former state of the {} {}. The shared one stays in force: change it with a command",
+        is_user ? "user" : "option", OneLine(shared::OwnName(entry)));
+  return false;
 }
 
 // The option changes the rules of users whose lines are the same.
@@ -113,20 +128,7 @@ ConfigurationEdits::Values ConfigurationEdits::RulesWithOtherChannels() const {
   return RulesOf(users);
 }
 
-// Returns whether the file stems from one that this node has written.
-bool ConfigurationEdits::RecallFile(const cluster::settings::Saved& saved, const std::string& name,
-                                    const std::string& path, std::string_view sign) {
-  std::error_code error;
-  const std::string text = std::filesystem::is_regular_file(path, error) ? config::ReadFile(path).value_or("") : "";
-  const std::string digest = DigestOfValue(text);
-  const auto original = saved.last_applied.find(name);
-  const bool is_written = original != saved.last_applied.end() && original->second != digest && text.contains(sign);
-  originals_[name] = is_written ? original->second : digest;
-  return is_written;
-}
-
-void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users,
-                                       bool is_written_file) {
+void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users) {
   const Values rules = RulesOf(users);
   for (const auto& [entry, text] : rules) configured_[entry] = {DigestOfValue(text)};
   channel_mark_ = ChannelMark(services_.config);
@@ -134,36 +136,25 @@ void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, co
   for (const std::string& entry : saved.state.entries | std::views::keys) {
     const auto record = saved.last_applied.find(RecordName(entry));
     if (!shared::IsOfKind(entry, shared::kUser) || record == saved.last_applied.end()) continue;
-    const std::string_view known = KnownIn(record->second, is_written_file);
-    const bool has_same_channels = known.contains(channel_mark_);
+    const bool has_same_channels = record->second.contains(channel_mark_);
     if (!has_same_channels && !other_rules) other_rules = RulesWithOtherChannels();
-    if (!known.contains(DigestOfValue(ValueIn(has_same_channels ? rules : *other_rules, entry))))
+    if (CheckForEdit(saved, entry, ValueIn(has_same_channels ? rules : *other_rules, entry)))
       NoteEdit(saved, entry, rules, users);
   }
 }
 
 void ConfigurationEdits::Start(const cluster::settings::Saved& saved) {
-  const std::string& aclfile = services_.config.aclfile;
-  const bool are_options_written =
-      RecallFile(saved, "original configuration", services_.options.config_file(), config::kRewriteSignature);
-  // An ACL file has no comments, but ACL SAVE writes a rule that people do not.
-  const bool are_users_written =
-      aclfile.empty() ? are_options_written : RecallFile(saved, "original users", aclfile, "sanitize-payload");
   users_at_start_.insert_range(RulesOf(services_.users) | std::views::keys);
-  FindUserEdits(saved, services_.users, are_users_written);
+  FindUserEdits(saved, services_.users);
   Values values;
   for (const auto& [name, value] : services_.options.stated()) values[shared::EntryName(shared::kOption, name)] = value;
   for (const auto& [entry, value] : values) configured_[entry] = {DigestOfValue(value)};
   for (const std::string& entry : EditableEntries(saved.state.entries)) {
     const auto record = saved.last_applied.find(RecordName(entry));
     if (record == saved.last_applied.end()) continue;
-    const bool is_user = shared::IsOfKind(entry, shared::kUser);
-    const bool is_written = is_user ? are_users_written : are_options_written;
-    const std::string_view known = KnownIn(record->second, is_written);
-    for (const std::string_view digest :
-         protocol::SplitWords(std::string_view(record->second).substr(known.size()), " |"))
+    for (const std::string_view digest : protocol::SplitWords(From(kOverwrittenMark, record->second), " |"))
       overwritten_[entry].emplace(digest);
-    if (!is_user && !known.contains(DigestOfValue(ValueIn(values, entry))))
+    if (shared::IsOfKind(entry, shared::kOption) && CheckForEdit(saved, entry, ValueIn(values, entry)))
       NoteEdit(saved, entry, values, services_.users);
   }
 }
@@ -172,8 +163,7 @@ void ConfigurationEdits::OnUsersRead(const cluster::settings::Saved& saved, cons
   const auto is_user = [](const auto& named) { return shared::IsOfKind(named.first, shared::kUser); };
   std::erase_if(configured_, is_user);
   std::erase_if(pending_, is_user);
-  // No start has created the file again.
-  FindUserEdits(saved, users, /*is_written_file=*/true);
+  FindUserEdits(saved, users);
 }
 
 // Another node's file may have had this password, and a later one, before.
@@ -225,6 +215,7 @@ void ConfigurationEdits::OnShared(const Values& edits) {
     pending_.erase(entry);
     // The operator keeps this setting in the configuration, so a return to an earlier value is a rollback.
     earlier_.erase(entry);
+    overwritten_.erase(entry);
   }
 }
 
@@ -265,13 +256,12 @@ void ConfigurationEdits::Record(cluster::settings::Agent& agent) {
         record += fmt::format(" {}", fmt::join(found->second, " "));
     };
     append(configured_);
-    append(earlier_);
     if (shared::IsOfKind(entry, shared::kUser)) record += fmt::format(" {}", channel_mark_);
+    record += kEarlierMark;
+    append(earlier_);
     record += kOverwrittenMark;
     append(overwritten_);
   }
-  if (!overwritten_.empty() && !agent.state().entries.empty())
-    for (const auto& [name, digest] : originals_) records[name] = digest;
   if (records != agent.saved().last_applied) agent.ChangeSaved().last_applied = std::move(records);
 }
 

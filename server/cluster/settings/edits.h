@@ -5,9 +5,8 @@
 //   - The value that the configuration is known to have.
 //   - The passwords and rules that the entry has had during this run, since the configuration last had its value. A
 //     configuration that was brought up to date once must not bring a revoked password back.
-//   - The values that it had before this node wrote the file. Containers often create the file again at a start. These
-//     count only for such a file: it is the same as before the first write, or has no sign that a server has written
-//     it.
+//   - The values that it had before this node wrote the file, since this node's last edit. Deployments often create the
+//     file again, and that cannot be told from an edit that undoes the change.
 // Without a record, nothing is known and the entry stays. Owned by SettingsShell; loop thread.
 #pragma once
 
@@ -65,9 +64,7 @@ class ConfigurationEdits {
   bool MayReplaceEntry(const std::string& entry, const std::optional<std::string>& value,
                        const acl::Users& users) const;
   Values RulesWithOtherChannels() const;
-  bool RecallFile(const cluster::settings::Saved& saved, const std::string& name, const std::string& path,
-                  std::string_view sign);
-  void FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users, bool is_written_file);
+  void FindUserEdits(const cluster::settings::Saved& saved, const acl::Users& users);
   void NoteEdit(const cluster::settings::Saved& saved, const std::string& entry, const Values& values,
                 const acl::Users& users);
   void RememberPasswords(const shared::Entries& entries);
@@ -75,7 +72,6 @@ class ConfigurationEdits {
   const Services& services_;
   Digests configured_;  // several while a write may or may not have succeeded; none for a setting that is not named
   Digests overwritten_, earlier_;
-  Values originals_;               // the digests of whole files, from before this node first wrote them
   std::string_view channel_mark_;  // names the acl-pubsub-default with which the users were read
   std::set<std::string> users_at_start_;
   Values pending_;

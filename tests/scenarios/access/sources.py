@@ -14,7 +14,7 @@ from support.ports import free_port
 from support.process import Server, temporary_directory
 from support.proxy_port import ProxiedShards, connect
 from support.resp import Client, ReplyError
-from support.scenario import equal
+from support.scenario import contains, equal
 from support.shaped_cluster import ShapedCluster
 from support.shards import Shards
 from support.supervisor import Supervisor, check_data, write_data
@@ -237,28 +237,15 @@ def test_files_that_are_created_again_undo_no_change(options, is_from_a_server):
     server.call("ACL", "SAVE")
     restart_cleanly(server)
     equal(server.terminate(), 0)
-    configuration.write_text(originals[0])
-    users.write_text(originals[1])
+    configuration.write_text(originals[0] + "timeout 300\n")
+    users.write_text(originals[1] + "user other on\n")
     all_have([server.start()], "maxmemory-samples", "7")
-    assert accepts(server, "shop", "secret")
-    server.call("ACL", "SAVE")
-    users.write_text("")
     server.call("ACL", "LOAD")
-    assert not accepts(server, "shop", "secret")
-
-
-@pytest.mark.parametrize("command", ["ACL SAVE", "CONFIG REWRITE"])
-def test_a_user_that_is_removed_from_a_written_file_is_deleted(options, command):
-    server, configuration, users = node_with_files(options)
-    if command == "CONFIG REWRITE":
-        restart([server], aclfile=None)
-        wait_until_ready([server])
-    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "shop", "on", ">secret")
-    server.call(*command.split())
-    for file in (configuration, users):
-        file.write_text("".join(line for line in file.read_text().splitlines(True) if "user shop" not in line))
+    assert accepts(server, "shop", "secret")
+    contains(server.log(), "former state of the user shop")
+    configuration.write_text("maxmemory-samples 8\n")
     restart_cleanly(server)
-    assert not accepts(server, "shop", "secret")
+    equal(option(server, "maxmemory-samples"), "8")
 
 
 def test_a_restored_file_revokes_a_password(options):
