@@ -1,4 +1,4 @@
-// Who may join a cluster that has a password.
+// The admission of nodes to a cluster that has a password.
 //
 // A Tessera node answers the challenge of the member that it meets with a code for each of its passwords. Only the node
 // that has dialled sends codes, so a stranger who connects gets nothing to test guesses against.
@@ -182,8 +182,7 @@ void Core::Impl::AdmitGuest(NodeId id, std::string_view why) {
   const Endpoint endpoint = guests.at(id).endpoint;
   NodeView* node = AddNode(id, kPrimary);
   node->endpoint = endpoint;
-  forgotten.erase(id);
-  met[id] = now;
+  NoteInvitation(id);
   Say(Severity::kNotice, "Node {} is a member now: {}", NodeName(*node), why);
   OpenLinkTo(node);
   WantSave();

@@ -67,6 +67,14 @@ void Core::Impl::Forget(NodeView* node, Millis until) {
   WantSave();
 }
 
+// Gossip rounds the time of a CLUSTER FORGET up to a second. A removal that this node knew of must not look newer than
+// the invitation.
+void Core::Impl::NoteInvitation(const NodeId& id) {
+  constexpr Millis kRoundingMs = 1000;
+  met[id] = now + (IsForgotten(id) ? kRoundingMs : 0);
+  forgotten.erase(id);
+}
+
 // ---- roles ----
 
 void Core::Impl::SetPrimary(NodeView* node, NodeView* primary) {

@@ -214,8 +214,7 @@ bool Core::Impl::CompleteHandshake(Received& r) {
     }
     if (nodes.Find(r.header.sender)) return false;  // a temporary name of ours; never happens by chance
     RenameNode(peer, r.header.sender);
-    forgotten.erase(peer->id);
-    met[peer->id] = now;
+    NoteInvitation(peer->id);
     peer->flags = static_cast<uint16_t>((peer->flags & ~(kHandshake | kMeet)) | RoleIn(r.header.flags));
     Say(Severity::kNotice, "Handshake with node {} completed", NodeName(*peer));
     WantSave();
