@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "persistence/aof/aof_idle.h"
 #include "persistence/aof/recovery.h"
 #include "protocol/request_writer.h"
 #include "server/base/clock.h"
@@ -131,7 +132,7 @@ void AppendOnlyFile::AnnounceSecondWriter() {
   // Until the other server has noticed this line, it relies on its own last SELECT.
   feed_.Add(fmt::format("#TS:{}\r\n", now_s()));
   feed_.Write(AofFeed::Caller::kCommand);
-  sharing_.OnOtherWrote(0, feed_.fed());
+  sharing_.OnOtherWrote(0, feed_.fed(), activity());
   feed_.DelayWritesUntil(loop_.now().mono_ms() + kOtherServerNoticesMs);
 }
 
@@ -230,8 +231,27 @@ void AppendOnlyFile::TakeLock() {
 void AppendOnlyFile::OnStream(std::string_view bytes, int64_t offset) {
   LogTime();
   positions_.BeforeStreamCommands(bytes, offset);
-  feed_.Add(bytes);
+  if (sharing_.StaysIdle(activity()) && !stream_.following()) [[unlikely]]
+    LogWhileIdle(bytes);
+  else
+    feed_.Add(bytes);
   feed_.pace().OnWrite();
+}
+
+AofSharing::Activity AppendOnlyFile::activity() const {
+  return {.changes = stats_.dirty, .evictions = stats_.evicted_keys};
+}
+
+// `bytes` are a SELECT, another command, or both.
+void AppendOnlyFile::LogWhileIdle(std::string_view bytes) {
+  const uint64_t fed_before = feed_.fed();
+  const size_t command = bytes.starts_with("*2\r\n$6\r\nSELECT") ? bytes.find('*', 1) : 0;
+  feed_.Add(bytes.substr(0, command));
+  if (command != std::string_view::npos) {
+    feed_.Add(persistence::AofIdleLine(keyspace_.now_ms()));
+    feed_.Add(bytes.substr(command));
+  }
+  sharing_.OnLoggedWhileIdle(feed_.fed() - fed_before);
 }
 
 void AppendOnlyFile::OnLocal(std::string_view bytes) {
@@ -313,7 +333,7 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
     feed_.WantChecksum();
   }
   if (const uint64_t before = feed_.file_bytes(); feed_.NoticeOtherWriter())
-    sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed());
+    sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed(), activity());
   if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
     if (WasReplaced()) return Yield();
     log::Warning(

@@ -170,6 +170,8 @@ class AppendOnlyFile final : private StreamSink {
   bool is_wanted() const { return config_.appendonly && !has_yielded(); }
   bool is_standalone_replica() const { return !config_.has_bus() && !config_.replicaof_host.empty(); }
   bool is_shared() const { return attached_ && (feed_.has_other_writer() || !has_lock()); }
+  AofSharing::Activity activity() const;
+  void LogWhileIdle(std::string_view bytes);
   void AnnounceSecondWriter();
   bool YieldIfNotAlone();
   void Yield();

@@ -6,6 +6,7 @@
 
 #include "protocol/error_kind.h"
 #include "server/base/clock.h"
+#include "server/durability/idle_commands.h"
 #include "server/durability/missing_database.h"
 #include "server/execution/command_translation.h"
 #include "server/execution/dispatcher.h"
@@ -89,13 +90,18 @@ bool DatasetApplier::ApplyRecords(int64_t now_ms) {
 }
 
 bool DatasetApplier::ApplyCommand(int64_t now_ms) {
-  const auto argv = loader_.argv();
+  auto argv = loader_.argv();
   const std::string& path = loader_.file().path;
   const uint64_t offset = loader_.command_offset();
   ++commands_read_;
   if (const auto missing = MissingDatabase(argv, keyspace_.database_count())) {
     error_ = fmt::format("{}: at byte {}: '{}': {}", path, offset, argv[0], *missing);
     return false;
+  }
+  std::vector<std::string_view> expired;
+  if (const auto idle_ms = loader_.idle_ms()) [[unlikely]] {
+    argv = expired = WithoutRenewed(argv, keyspace_.db(session_.db), *idle_ms);
+    if (argv.empty()) return true;
   }
   if (evicted_keys() != 0) [[unlikely]] {
     const LoadEvictions::Replay replay = JudgeAfterEvictions(argv);
