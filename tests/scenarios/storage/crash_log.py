@@ -330,11 +330,13 @@ def test_the_log_gives_its_room_to_a_new_aof(options, restarts):
     for _ in range(3):
         server.call("SET", "a:0", os.urandom(1 << 20))
     until_logged(server)
+    server.stop()  # or the ballast could take the room that the log gives up
     volume.fill()
     if restarts:
         server.kill()
         server.start(**AOF)
     else:
+        server.cont()
         eventually(lambda: not glob.glob(f"{volume.path}/*.incr"), 30, "the log is removed")
         server.call("CONFIG", "SET", "appendonly", "yes")
     until_rewritten(server)
