@@ -15,6 +15,7 @@
 #include "server/tools/deployment/proxy_port.h"
 #include "server/tools/local/commands.h"
 #include "server/tools/local/local_node.h"
+#include "server/tools/local/own_login.h"
 #include "server/tools/progress.h"
 
 namespace tessera::tools {
@@ -174,6 +175,7 @@ Exit ShowLocalStatus(const Arguments& arguments, Report& report) {
   }
   const LocalNode& first = serving.front();
   Connector connector = {arguments.node.connection};
+  TakeLoginFromServerVariables(connector.options);
   const Exit overview = ShowStatus(connector, first.address(), report);
   if (!first.IsInGroup()) report.Text(first.Call({"CLUSTER", "NODES"}).text);
   const bool is_ok =

@@ -16,6 +16,7 @@
 #include "server/tools/cli/url.h"
 #include "server/tools/local/commands.h"
 #include "server/tools/local/local_node.h"
+#include "server/tools/local/own_login.h"
 #include "server/tools/supervisor/cluster_directory.h"
 #include "server/tools/supervisor/setup.h"
 
@@ -57,29 +58,13 @@ Error CheckConnection(const ConnectionOptions& connection) {
   return fmt::format("{0}cacert, {0}cert, {0}sni and {0}insecure need {0}tls", prefix);
 }
 
-std::string VariableText(const char* name) {
-  const char* value = std::getenv(name);
-  return value != nullptr ? value : "";
-}
-
-std::string PasswordInVariable(const std::string& name) {
-  const auto file = config::ReadFile(VariableText((name + "_FILE").c_str()));
-  return file ? std::string(config::SecretIn(*file)) : VariableText(name.c_str());
-}
-
 // These variables configure the server in the same container, so their password must not go to another host.
 void TakeLoginOfOwnServer(Side& side) {
   const auto is_here = [](const Address& node) {
     return node.host == "127.0.0.1" || node.host == "localhost" || node.host == "::1";
   };
-  if (!side.location.sentinel_name.empty()) return;
-  ConnectionOptions& login = side.connection;
-  if (!login.password.empty() || !login.user.empty() || !std::ranges::all_of(side.location.addresses, is_here)) return;
-  login.password = PasswordInVariable("TESSERA_PASSWORD");
-  if (!login.password.empty()) login.user = VariableText("TESSERA_USER");
-  if (!config::ParseSwitch(VariableText("TESSERA_IN_IMAGE")).value_or(false)) return;
-  for (const char* name : {"REDIS_PASSWORD", "VALKEY_PASSWORD"})
-    if (login.password.empty()) login.password = PasswordInVariable(name);
+  if (side.location.sentinel_name.empty() && std::ranges::all_of(side.location.addresses, is_here))
+    TakeLoginFromServerVariables(side.connection);
 }
 
 bool IsHostAndPort(const std::string& operand) {
@@ -192,7 +177,7 @@ int SupervisedPort(const LocalArguments& local) {
   if (!local.directory.empty()) return port_in(local.directory);
   const auto is_running = [](const LocalNode& node) { return node.Pid() != 0; };
   if (std::ranges::any_of(LocalNodesIn(DataDirectoryOf(local)), is_running)) return 0;
-  return port_in(VariableText("TESSERA_IN_IMAGE") == "yes" ? "/data" : supervisor::DefaultDirectory());
+  return port_in(IsInImage() ? "/data" : supervisor::DefaultDirectory());
 }
 
 Exit PrepareNode(Arguments& arguments, Connector& connector) {

@@ -14,6 +14,7 @@
 #include "server/config/text_file.h"
 #include "server/tools/backup/backup_directory.h"
 #include "server/tools/child_process.h"
+#include "server/tools/local/own_login.h"
 
 namespace tessera::tools {
 namespace {
@@ -82,7 +83,9 @@ std::string LocalNode::EndOfLog() const {
 }
 
 Reply LocalNode::Call(std::initializer_list<std::string_view> command) const {
-  return Connection(Connector(), address()).Call(command);
+  Connector connector;
+  TakeLoginFromServerVariables(connector.options);  // the node has inherited them
+  return Connection(connector, address()).Call(command);
 }
 
 bool LocalNode::IsInSync() const {

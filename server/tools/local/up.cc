@@ -6,6 +6,7 @@
 #include <cmath>
 
 #include "cluster/base/slot.h"
+#include "protocol/error_kind.h"
 #include "server/process/sibling_program.h"
 #include "server/tools/local/local_node.h"
 #include "server/tools/progress.h"
@@ -94,9 +95,12 @@ class LocalStart {
   static Error AwaitLoading(const LocalNode& node) {
     // Another server than Tessera may write its pid file late.
     const Deadline deadline(kStartTimeoutS), pid_deadline(10);
-    for (; node.Call({"PING"}).IsError(); PauseBeforeRetry())
+    for (Reply reply; (reply = node.Call({"PING"})).IsError(); PauseBeforeRetry()) {
+      if (IsErrorOf(reply.text, ErrorKind::kNoAuth) || IsErrorOf(reply.text, ErrorKind::kWrongPass))
+        return fmt::format("node {} refuses the login. Put its password into TESSERA_PASSWORD", node.port());
       if (deadline.passed() || (pid_deadline.passed() && node.Pid() == 0))
         return fmt::format("node {} does not respond\n{}", node.port(), node.EndOfLog());
+    }
     return {};
   }
 
