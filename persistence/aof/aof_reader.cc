@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "fmt/format.h"
-#include "persistence/aof/aof_idle.h"
 #include "protocol/args.h"
 
 namespace tessera::persistence {
@@ -118,7 +117,7 @@ AofRead AofReader::Next() {
       const std::string_view line = std::string_view(buffer_).substr(scan_, end + 1 - scan_);
       if (line.starts_with(kAofSumMark) && CheckSum(line) == AofRead::kError) return AofRead::kError;
       stream_position_.OnAnnotation(line);
-      next_idle_ms_ = ParseAofIdleLine(line);
+      next_author_ = AofAuthor::Parse(line);
       position_ = scan_ = end + 1;
       MarkSafe();
       continue;
@@ -178,7 +177,7 @@ AofRead AofReader::FinishCommand() {
   if (argv_.size() == 1 && protocol::EqualsIgnoreCase(argv_[0], "EXEC")) in_transaction_ = false;
   const bool is_select = !in_transaction_ && argv_.size() == 2 && protocol::EqualsIgnoreCase(argv_[0], "SELECT");
   command_stream_offset_ = stream_position_.OnCommand(command_end_ - command_begin_, is_select);
-  command_idle_ms_ = std::exchange(next_idle_ms_, std::nullopt);
+  command_author_ = std::exchange(next_author_, std::nullopt);
   MarkSafe();
   return AofRead::kCommand;
 }

@@ -9,7 +9,7 @@
 #include <thread>
 #include <utility>
 
-#include "persistence/aof/aof_idle.h"
+#include "persistence/aof/aof_author.h"
 #include "persistence/aof/recovery.h"
 #include "protocol/request_writer.h"
 #include "server/base/clock.h"
@@ -231,8 +231,9 @@ void AppendOnlyFile::TakeLock() {
 void AppendOnlyFile::OnStream(std::string_view bytes, int64_t offset) {
   LogTime();
   positions_.BeforeStreamCommands(bytes, offset);
-  if (sharing_.StaysIdle(activity()) && !stream_.following()) [[unlikely]]
-    LogWhileIdle(bytes);
+  const bool is_idle = sharing_.StaysIdle(activity());
+  if ((is_idle || idle_up_to_ != 0) && !stream_.following()) [[unlikely]]
+    LogWithAuthor(bytes, is_idle);
   else
     feed_.Add(bytes);
   feed_.pace().OnWrite();
@@ -243,14 +244,16 @@ AofSharing::Activity AppendOnlyFile::activity() const {
 }
 
 // `bytes` are a SELECT, another command, or both.
-void AppendOnlyFile::LogWhileIdle(std::string_view bytes) {
+void AppendOnlyFile::LogWithAuthor(std::string_view bytes, bool is_idle) {
   const uint64_t fed_before = feed_.fed();
   const size_t command = bytes.starts_with("*2\r\n$6\r\nSELECT") ? bytes.find('*', 1) : 0;
   feed_.Add(bytes.substr(0, command));
   if (command != std::string_view::npos) {
-    feed_.Add(persistence::AofIdleLine(keyspace_.now_ms()));
+    feed_.Add(persistence::AofAuthor{author_id_, is_idle ? std::optional(keyspace_.now_ms()) : std::nullopt}.Line());
     feed_.Add(bytes.substr(command));
   }
+  if (!is_idle) return;
+  idle_up_to_ = feed_.fed();
   sharing_.OnLoggedWhileIdle(feed_.fed() - fed_before);
 }
 
@@ -583,6 +586,7 @@ void AppendOnlyFile::RewriteEnded(const persistence::Result<uint64_t>& base_byte
     // With appendfsync no nobody else ever says so.
     synced_stream_offset_ = std::max(synced_stream_offset_, rewritten_stream_offset_);
     feed_.MadeWhole(rewritten_up_to_);
+    if (idle_up_to_ <= rewritten_up_to_) idle_up_to_ = 0;
     ++stats_.aof_rewrites;
     log::Notice("Background AOF rewrite finished successfully: the base now has {} bytes", base_bytes_);
     disk_.Run([log = log_] { (*log)->DeleteHistory(); }, {});

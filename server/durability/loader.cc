@@ -6,7 +6,6 @@
 
 #include "protocol/error_kind.h"
 #include "server/base/clock.h"
-#include "server/durability/idle_commands.h"
 #include "server/durability/missing_database.h"
 #include "server/execution/command_translation.h"
 #include "server/execution/dispatcher.h"
@@ -89,8 +88,26 @@ bool DatasetApplier::ApplyRecords(int64_t now_ms) {
   return records_->ended();
 }
 
+// Returns whether the command itself is to be applied.
+bool DatasetApplier::ApplyRemovalsBefore(std::span<const std::string_view> command, int64_t now_ms) {
+  std::vector<std::string_view> words;
+  const auto argv = TranslateCommand(command, words);
+  const CommandRow* row = ExecutableRow(commands_.FindInLog(argv), argv.size());
+  if (row == nullptr) return true;  // the dispatcher reports it
+  const int db = session_.db;
+  const DeferredRemovals::Replay replay = removals_.BeforeCommand(*loader_.author(), *row, argv, db);
+  for (const DeferredRemovals::Removal& removal : replay.before) {
+    session_.db = removal.db;
+    const std::vector<std::string_view> arguments(std::from_range, removal.command);
+    // It fails if the other server has given the key another type.
+    static_cast<void>(dispatcher_.Replay(session_, arguments, now_ms));
+  }
+  session_.db = db;
+  return !replay.skips_command;
+}
+
 bool DatasetApplier::ApplyCommand(int64_t now_ms) {
-  auto argv = loader_.argv();
+  const auto argv = loader_.argv();
   const std::string& path = loader_.file().path;
   const uint64_t offset = loader_.command_offset();
   ++commands_read_;
@@ -98,11 +115,8 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
     error_ = fmt::format("{}: at byte {}: '{}': {}", path, offset, argv[0], *missing);
     return false;
   }
-  std::vector<std::string_view> expired;
-  if (const auto idle_ms = loader_.idle_ms()) [[unlikely]] {
-    argv = expired = WithoutRenewed(argv, keyspace_.db(session_.db), *idle_ms);
-    if (argv.empty()) return true;
-  }
+  if (loader_.author() && !ApplyRemovalsBefore(argv, now_ms)) [[unlikely]]
+    return true;
   if (evicted_keys() != 0) [[unlikely]] {
     const LoadEvictions::Replay replay = JudgeAfterEvictions(argv);
     if (replay == LoadEvictions::Replay::kImpossible)

@@ -346,8 +346,9 @@ def test_an_idle_server_expires_nothing_that_the_other_has_renewed(options, idle
     old.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
     with old.client() as client:
         client.ok("SELECT", 1)
-        for key in ("renewed", "persisted", "expired"):
+        for key in ("renewed", "persisted", "expired", "reused"):
             client.ok("SET", key, 1, "PXAT", soon)
+            client.ok("HSETEX", f"{key} hash", "PXAT", soon, "FIELDS", 1, "field", 1)
         client.ok("HSETEX", "hash", "PXAT", soon, "FIELDS", 2, "renewed", 1, "expired", 1)
     new = Server(options.server, directory=old.directory, **settings).start()
     new.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
@@ -356,7 +357,9 @@ def test_an_idle_server_expires_nothing_that_the_other_has_renewed(options, idle
         for connection in (client, idle_client):
             connection.ok("SELECT", 1)
         # These commands have the same result if the keys have expired already.
-        client.ok("SET", "renewed", 2, "EX", 3600)
+        for key in ("renewed", "reused"):
+            client.ok("SET", key, 2, "EX", 3600)
+            client.ok("HSETEX", f"{key} hash", "EX", 3600, "FIELDS", 1, "field", 2)
         client.ok("SET", "persisted", 2)
         client.ok("HSETEX", "hash", "EX", 3600, "FIELDS", 1, "renewed", 2)
         until_it_has_noticed(idle)
@@ -365,14 +368,15 @@ def test_an_idle_server_expires_nothing_that_the_other_has_renewed(options, idle
             idle_client.ok("MGET", "renewed", "persisted", "expired")
         idle.call("DEBUG", "SET-ACTIVE-EXPIRE", 1)
         eventually(lambda: idle_client.ok("DBSIZE") == 0, 30, "the idle server expires its keys")
-        # After a rollback, these must not find the expired values.
-        idle_client.ok("INCR", "expired")
-        idle_client.ok("HINCRBY", "hash", "expired", 1)
+        # These must not find the values that have expired on this server.
+        for name in ("expired", "reused"):
+            idle_client.pipeline([("MULTI",), ("INCR", name), ("HINCRBY", f"{name} hash", "field", 1), ("EXEC",)])
     equal((old.terminate(), new.terminate()), (0, 0))
     with old.start().client() as client:
         client.ok("SELECT", 1)
-        equal(client.ok("MGET", "renewed", "persisted", "expired"), [b"2", b"2", b"1"])
-        equal(client.ok("HMGET", "hash", "renewed", "expired"), [b"2", b"1"])
+        equal(client.ok("MGET", "renewed", "persisted", "expired", "reused"), [b"2", b"2", b"1", b"1"])
+        equal([client.ok("HGET", f"{key} hash", "field") for key in ("renewed", "expired", "reused")], [b"2", b"1", b"1"])
+        equal((client.ok("HGETALL", "hash"), client.ok("TTL", "reused")), ([b"renewed", b"2"], -1))
 
 
 def test_a_write_after_an_expiration_is_replayed_alike_beside_another_server(options):
