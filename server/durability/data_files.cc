@@ -26,6 +26,7 @@ namespace {
 
 constexpr int64_t kNsPerSecond = 1'000'000'000;
 constexpr int64_t kRdbReserveBytes = 16 << 10;
+constexpr const char* kLaterSave = "another server has saved later data there";
 
 int64_t Nanoseconds(const timespec& time) { return (time.tv_sec * kNsPerSecond) + time.tv_nsec; }
 
@@ -215,14 +216,32 @@ void DataFiles::NoteSentSnapshot(std::string id) {
 
 // A received snapshot gets its name after its load and its sync. A primary in the same directory may save meanwhile.
 bool DataFiles::HasLaterRdbThan(const std::string& snapshot) {
-  if (!is_snapshot_received_ || !PresentRdb().exists() || IsOwn(present_rdb_)) return false;
+  return is_snapshot_received_ && PresentRdb().exists() && !IsOwn(present_rdb_) && IsLater(dbfilename_, snapshot);
+}
+
+bool DataFiles::IsLater(const std::string& rdb, const std::string& other_rdb) {
   const auto end_of = [this](const std::string& path) {
     const auto file = volume_.Open(path, persistence::OpenMode::kRead);
     return file.ok() ? EndOfRdb(**file) : std::nullopt;
   };
-  const std::optional<FilesEnd> present = end_of(dbfilename_), received = end_of(snapshot);
-  const bool has_same_history = present && received && present->replication_id == received->replication_id;
-  return has_same_history && present->offset > received->offset;
+  const std::optional<FilesEnd> end = end_of(rdb), other_end = end_of(other_rdb);
+  const bool has_same_history = end && other_end && end->replication_id == other_end->replication_id;
+  return has_same_history && end->offset > other_end->offset;
+}
+
+// That primary's save may also end after the last look, because both syncs often return together. Only an exchange
+// shows which file has been replaced.
+persistence::Status DataFiles::GiveRdbItsName(const std::string& from) {
+  std::error_code error;
+  const bool may_exchange = is_snapshot_received_ && std::filesystem::is_regular_file(rdb_path_, error);
+  if (!may_exchange || !volume_.Exchange(from, dbfilename_).ok()) return volume_.Rename(from, dbfilename_);
+  const bool has_replaced_later_save = IdentifyRdb(from).id != present_rdb_.id && IsLater(from, dbfilename_);
+  if (!has_replaced_later_save) {
+    static_cast<void>(volume_.Remove(from));
+    return {};
+  }
+  const persistence::Status status = volume_.Rename(from, dbfilename_);
+  return status.ok() ? persistence::Status::Invalid(kLaterSave) : status;
 }
 
 void DataFiles::KeepUnreadRdb() {
@@ -243,12 +262,12 @@ void DataFiles::KeepUnreadRdb() {
 persistence::Status DataFiles::ReplaceRdb(const std::string& from) {
   record_file_.TryLock();
   if (!HasLaterRdbThan(from)) KeepUnreadRdb();  // a copy takes time
-  if (HasLaterRdbThan(from)) return persistence::Status::Invalid("another server has saved later data there");
+  if (HasLaterRdbThan(from)) return persistence::Status::Invalid(kLaterSave);
   if (may_have_crash_log_) ReserveBeyondEnd(volume_, from);
   const DataFile next = IdentifyRdb(from);
   record_.rdbs.push_back(next);
   WriteRecord();  // a crash may leave either file
-  persistence::Status status = volume_.Rename(from, dbfilename_);
+  persistence::Status status = GiveRdbItsName(from);
   record_.rdbs.pop_back();
   if (status.ok()) {
     // The new name has changed the file's times, and on some volumes also its inode.

@@ -106,6 +106,8 @@ class DataFiles final : public persistence::FileSystem {
   };
   AofFiles IdentifyAof();
   bool HasLaterRdbThan(const std::string& snapshot);
+  bool IsLater(const std::string& rdb, const std::string& other_rdb);
+  persistence::Status GiveRdbItsName(const std::string& from);
   void KeepUnreadRdb();
   persistence::Status ReplaceRdb(const std::string& from);
   void WriteRecord();

@@ -12,7 +12,7 @@ import pytest
 
 from support.cluster import info_of, redis_cli
 from support.cluster_client import ClusterClient
-from support.folders import data_files, until_rewritten
+from support.folders import DEFAULTS, data_files, until_rewritten
 from support.network_share import network_share
 from support.ports import free_port
 from support.process import Server, at_end, run, temporary_directory
@@ -539,14 +539,20 @@ def test_a_replica_in_the_directory_of_its_primary_doubles_no_write(options, fil
     equal((replica.terminate(), primary.terminate(), primary.start().call("GET", "count")), (0, 0, b"3"))
 
 
-@pytest.mark.parametrize("files", [SNAPSHOTS, {"save": None}], ids=["snapshots", "defaults"])
-def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_primary(options, files):
+@pytest.mark.parametrize(("files", "slow_call"), [(SNAPSHOTS, "sync"), (DEFAULTS, "sync"), (DEFAULTS, "rename")])
+def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_primary(options, files, slow_call):
+    files = {"save": None} | files
     disks = SlowDisks()
     primary = Server(options.server, repl_diskless_sync_delay=0, **files).start()
     replica = Server(options.server, directory=primary.directory, prefix=disks.prefix, **files).start()
     disks.slow_down(replica, sync_s=HUNG)
     replica.call("REPLICAOF", primary.host, primary.port)
     eventually(lambda: replica.info()["master_link_status"] == "up", 30, "the replica has its copy")
+    if slow_call == "rename":
+        # The replica reserves space for its file after the last look at the primary's.
+        disks.slow_down(replica, change_s=0.5)
+        eventually(lambda: all(os.stat(path).st_blocks > 16 for path in glob.glob(primary.path("temp-*"))), 60, "the replica has looked")
+        disks.slow_down(replica, change_s=HUNG)
     primary.call("SET", "late", 1)
     equal(primary.terminate(), 0)
     disks.heal(replica)
