@@ -31,7 +31,8 @@ def until_logged(server):
 
 
 def until_on(server):
-    eventually(lambda: server.info("persistence")["crash_log_status"] == "on", 60, "the crash log is on")
+    """After repeated pauses, the log waits for a minute before it takes its snapshot."""
+    eventually(lambda: server.info("persistence")["crash_log_status"] == "on", 150, "the crash log is on")
 
 
 def until_rewritten(server):
