@@ -49,7 +49,7 @@ bool CheckForEdit(const cluster::settings::Saved& saved, const std::string& entr
   const bool is_former = !record.substr(0, record.find(kEarlierMark)).contains(DigestOfValue(value));
   const auto stored = saved.state.entries.find(entry);
   const bool differs = stored == saved.state.entries.end() || stored->second.body != value.value_or("");
-  if (is_former && differs && (value || is_user))
+  if (is_former && differs)
     log::Warning(
         "The configuration has a former state of the {} {}. The shared one stays in force: change it with a command",
         is_user ? "user" : "option", OneLine(shared::OwnName(entry)));
