@@ -226,6 +226,7 @@ struct Core::Impl : ClusterView {
   void RemoveNode(NodeView* node);
   void RenameNode(NodeView* node, const NodeId& id);
   void Forget(NodeView* node, Millis until);
+  Millis InvitationMs(const NodeId& id) const;
   void NoteInvitation(const NodeId& id);
   void SetPrimary(NodeView* node, NodeView* primary);  // only the reference, and kMigrateTo
   void BecomeKnownPrimary(NodeView* node);             // another node, or this one

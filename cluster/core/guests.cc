@@ -68,7 +68,8 @@ bool Core::Impl::ProvesPassword(const Received& r) const {
 void Core::Impl::MeetAgain(NodeView* node) {
   if (passwords.keys.empty() || node->inbound != 0) return;
   node->called = false;
-  if (!node->outbound_connected) return;
+  node->is_owed_meet = !node->outbound_connected;
+  if (node->is_owed_meet) return;
   links.at(node->outbound).extra_pings = 0;
   SendPing(node->outbound, MessageType::kMeet);
 }
@@ -98,6 +99,7 @@ void Core::Impl::NoteGuest(const Received& r, bool meets) {
   if (guest == nullptr) return;
   guest->source_ip = r.event.peer_ip;
   guest->heard_ms = now;
+  if (!links.contains(guest->link)) guest->link = r.link_id;  // a second one may only serve a handshake
   if (!was_listed) {
     Say(Severity::kWarning,
         "Node {} at {}:{} asks to join, but has not proven a password. If it belongs here, run CLUSTER MEET with its "
@@ -123,12 +125,15 @@ void Core::Impl::AddGuest(const NodeId& id) {
     if (IsListed(oldest->second)) return;
     guests.erase(oldest);
   }
-  guests.emplace(id, Guest{.added_ms = now});
+  guests.emplace(id, Guest{.added_ms = InvitationMs(id)});
   WantSave();
 }
 
+// Tools connect to every listed node, so one that has stopped must go at once. A member's report only bridges the time
+// until the guest connects to this node.
 bool Core::Impl::IsListed(const Guest& guest) const {
-  return guest.reported_ms != 0 && now - guest.reported_ms <= kGuestListedMs + options.node_timeout_ms;
+  if (guest.link == 0) return guest.reported_ms != 0 && now - guest.reported_ms <= options.node_timeout_ms;
+  return links.contains(guest.link) && now - guest.heard_ms <= kGuestListedMs + options.node_timeout_ms;
 }
 
 const Guest* Core::Impl::FindListedGuest(const NodeId& id) const {
@@ -151,7 +156,7 @@ Guest* Core::Impl::ListGuest(const NodeId& id, const Endpoint& endpoint) {
 std::vector<Extensions::Guest> Core::Impl::GuestsToReport() const {
   std::vector<Extensions::Guest> reported;
   for (const auto& [id, guest] : guests)
-    if (guest.heard_ms != 0 && now - guest.heard_ms <= kGuestListedMs) reported.push_back({id, guest.endpoint});
+    if (guest.link != 0 && IsListed(guest)) reported.push_back({id, guest.endpoint});
   return reported;
 }
 

@@ -69,9 +69,13 @@ void Core::Impl::Forget(NodeView* node, Millis until) {
 
 // Gossip rounds the time of a CLUSTER FORGET up to a second. A removal that this node knew of must not look newer than
 // the invitation.
-void Core::Impl::NoteInvitation(const NodeId& id) {
+Millis Core::Impl::InvitationMs(const NodeId& id) const {
   constexpr Millis kRoundingMs = 1000;
-  met[id] = now + (IsForgotten(id) ? kRoundingMs : 0);
+  return now + (IsForgotten(id) ? kRoundingMs : 0);
+}
+
+void Core::Impl::NoteInvitation(const NodeId& id) {
+  met[id] = InvitationMs(id);
   forgotten.erase(id);
 }
 
@@ -351,7 +355,8 @@ void Core::Impl::OnLinkOpened(LinkId id) {
   // and never answers would look alive for ever.
   Millis owed_since = node->ping_sent_ms;
   // Whom an operator has removed meanwhile must not come back by a late MEET.
-  const bool greets = node->is(kMeet) && (InHandshake(*node) || joining.active());
+  const bool is_joining = node->is(kMeet) && (InHandshake(*node) || joining.active());
+  const bool greets = std::exchange(node->is_owed_meet, false) || is_joining;
   SendPing(id, greets ? MessageType::kMeet : MessageType::kPing);
   if (owed_since) node->ping_sent_ms = owed_since;
   node->flags &= ~kMeet;

@@ -25,6 +25,7 @@ struct Guest {
   // Of its own last message to this node. Empty and 0 if only a member has reported it.
   std::string source_ip = {};
   Millis heard_ms = 0;
+  LinkId link = 0;
 };
 
 }  // namespace tessera::cluster

@@ -22,6 +22,7 @@ struct NodeView {
   // The node has connected to this one, so it knows it. Nodes from nodes.conf count as if they had. Otherwise a node
   // that was removed while it was down would introduce itself again.
   bool called = false;
+  bool is_owed_meet = false;  // CLUSTER MEET has named it while its link was down
   // ping_sent_ms is 0 unless a ping awaits its answer.
   Millis created_ms = 0, ping_sent_ms = 0, pong_received_ms = 0, data_received_ms = 0, outbound_created_ms = 0;
   // When the last ping that it answered was sent. It cannot suspect this node until a node timeout later.

@@ -1,5 +1,7 @@
 """The password guards the cluster bus, and the usual ways to add a node still work."""
 
+import os
+
 import pytest
 
 from support import bus
@@ -187,6 +189,19 @@ def test_an_unproven_node_outlasts_a_restart_of_all_members(options):
     for member in members:
         member.start()
     wait_until_unproven(node, members)
+
+
+def test_an_unproven_node_can_be_created_again(options):
+    cluster = working_cluster(options)
+    members, node = cluster.running(), cluster.add_node(options.reference)
+    former_id = node_id(node)
+    wait_until_unproven(node, members)
+    node.kill()
+    eventually(lambda: not any(former_id in nodes_seen_by(member) for member in members), 60, "no member lists it")
+    os.remove(node.path("nodes.conf"))
+    cluster.redis_cli("--cluster", "add-node", node.start().address, members[0].address)
+    wait_until_unproven(node, members)
+    cluster.check()
 
 
 def test_a_node_can_be_added_through_an_unproven_one(options):
