@@ -43,7 +43,7 @@ inline size_t QuickHeader(const char* p, const char* end, int64_t& value) {
 // An AOF has these lines between its commands. They are skipped, so that `redis-cli --pipe` can replay the file. Any
 // other line that begins with '#' is an unknown command, as in Redis.
 bool IsAofAnnotation(std::string_view line) {
-  constexpr std::string_view kMarks[] = {"#SUM:", "#OFFSET:", "#HISTORY:", "#FOLLOWS:", "#SNAPSHOT:", "#TS:", "#BY:"};
+  constexpr std::string_view kMarks[] = {"#SUM:", "#OFFSET:", "#HISTORY:", "#FOLLOWS:", "#SNAPSHOT:", "#TS:"};
   if (!line.starts_with('#')) return false;
   return line == "#STREAM" ||
          std::ranges::any_of(kMarks, [line](std::string_view mark) { return line.starts_with(mark); });

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <charconv>
 #include <limits>
-#include <utility>
 
 #include "fmt/format.h"
 #include "protocol/args.h"
@@ -117,7 +116,6 @@ AofRead AofReader::Next() {
       const std::string_view line = std::string_view(buffer_).substr(scan_, end + 1 - scan_);
       if (line.starts_with(kAofSumMark) && CheckSum(line) == AofRead::kError) return AofRead::kError;
       stream_position_.OnAnnotation(line);
-      next_author_ = AofAuthor::Parse(line);
       position_ = scan_ = end + 1;
       MarkSafe();
       continue;
@@ -177,7 +175,6 @@ AofRead AofReader::FinishCommand() {
   if (argv_.size() == 1 && protocol::EqualsIgnoreCase(argv_[0], "EXEC")) in_transaction_ = false;
   const bool is_select = !in_transaction_ && argv_.size() == 2 && protocol::EqualsIgnoreCase(argv_[0], "SELECT");
   command_stream_offset_ = stream_position_.OnCommand(command_end_ - command_begin_, is_select);
-  command_author_ = std::exchange(next_author_, std::nullopt);
   MarkSafe();
   return AofRead::kCommand;
 }

@@ -1,6 +1,6 @@
 // Decodes the commands of an AOF file, pushed in pieces of any size:
 //   command    = "*" count CRLF ("$" length CRLF bytes CRLF){count}
-//   annotation = "#" text CRLF          (see aof_sum.h, aof_position.h and aof_author.h; unknown ones are skipped)
+//   annotation = "#" text CRLF          (see aof_sum.h and aof_position.h; unknown ones are skipped)
 // It tells an incomplete end, which a crash leaves, from bytes that are wrong. Memory follows the bytes received.
 #pragma once
 
@@ -11,7 +11,6 @@
 #include <string_view>
 #include <vector>
 
-#include "persistence/aof/aof_author.h"
 #include "persistence/aof/aof_position.h"
 #include "persistence/aof/aof_sum.h"
 
@@ -36,7 +35,6 @@ class AofReader {
   uint64_t command_begin() const { return command_begin_; }
   uint64_t command_end() const { return command_end_; }
   std::optional<int64_t> command_stream_offset() const { return command_stream_offset_; }  // see AofPosition
-  const std::optional<AofAuthor>& command_author() const { return command_author_; }
 
   bool AtBoundary() const { return position_ == buffer_.size() && !in_transaction_; }
   bool in_transaction() const { return in_transaction_; }
@@ -93,7 +91,6 @@ class AofReader {
   uint64_t safe_offset_ = 0;
   AofPosition stream_position_;
   std::optional<int64_t> command_stream_offset_;
-  std::optional<AofAuthor> command_author_, next_author_;
   AofSum sum_;
   bool proven_ = false;
   bool has_other_writer_ = false;  // or an editor has inserted bytes

@@ -230,10 +230,9 @@ Loaded DatasetLoader::NextCommand() {
       case AofRead::kCommand: {
         argv_ = commands_->argv();
         stream_offset_ = commands_->command_stream_offset();
-        author_ = commands_->command_author();
         bool ends_transaction = !transaction_.empty() && !commands_->in_transaction();
         if (!commands_->in_transaction() && !ends_transaction) return Loaded::kCommand;
-        transaction_.push_back({std::vector<std::string>(argv_.begin(), argv_.end()), stream_offset_, author_});
+        transaction_.push_back({std::vector<std::string>(argv_.begin(), argv_.end()), stream_offset_});
         if (!ends_transaction) continue;
         phase_ = Phase::kTransaction;
         transaction_next_ = 0;
@@ -273,7 +272,6 @@ Loaded DatasetLoader::NextOfTransaction() {
   const HeldCommand& command = transaction_[transaction_next_++];
   transaction_argv_.assign(command.argv.begin(), command.argv.end());
   stream_offset_ = command.stream_offset;
-  author_ = command.author;
   argv_ = transaction_argv_;
   return Loaded::kCommand;
 }

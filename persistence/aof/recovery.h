@@ -78,7 +78,6 @@ class DatasetLoader {
   std::string_view following() const { return commands_->following(); }
   // After kCommand: its offset in the replication stream, if it is part of a history.
   std::optional<int64_t> stream_offset() const { return stream_offset_; }
-  const std::optional<AofAuthor>& author() const { return author_; }  // after kCommand
   // After a kCommand that is not known: what the next checksum line says of it.
   enum class Proof {
     kNone,     // another server may have written it, or a newer version, or it was written right before a crash
@@ -130,14 +129,12 @@ class DatasetLoader {
   std::optional<RdbReader> rdb_;
   std::optional<AofReader> commands_;
   std::optional<int64_t> replication_offset_, stream_offset_;
-  std::optional<AofAuthor> author_;
   std::optional<AofHistory> history_;
   bool edited_ = false;
   uint64_t proven_begin_ = 0, proven_end_ = 0;         // of commands_: known to be ours
   struct HeldCommand {
     std::vector<std::string> argv;
     std::optional<int64_t> stream_offset;
-    std::optional<AofAuthor> author;
   };
   std::vector<HeldCommand> transaction_;  // held back until its EXEC is seen
   size_t transaction_next_ = 0;

@@ -6,16 +6,12 @@
 // then leaves the lock to that server, and appends its further writes to that AOF. It makes a new AOF when Redis would
 // rewrite, or when the lock stays free and it has writes of its own.
 //
-// A server is idle while it has only expired keys since the other one's last write. The other one may have renewed
-// these keys, so the AOF marks their removal.
-//
 // A replica may follow the other server, and would then log each write a second time. So it yields unless it is alone,
 // and appends nothing. It may also lag, so it must not replace the files of a primary that has only crashed. A link
 // that works while the lock stays free proves that its primary is another server.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 
 namespace tessera {
 
@@ -31,26 +27,12 @@ class AofSharing {
   void OnOwnBase(uint64_t changes) {
     changes_given_up_ = changes;
     other_bytes_ = 0;
-    idle_with_.reset();
   }
-  // An expiration changes neither count.
-  struct Activity {
-    uint64_t changes = 0, evictions = 0;
-    bool operator==(const Activity&) const = default;
-  };
   // `fed` counts the bytes that this server has logged.
-  void OnOtherWrote(uint64_t bytes, uint64_t fed, const Activity& activity) {
+  void OnOtherWrote(uint64_t bytes, uint64_t fed) {
     if (other_bytes_ == 0) fed_alone_ = fed;
     other_bytes_ += bytes;
-    idle_with_ = activity;
   }
-  // Call it for each command that is logged.
-  bool StaysIdle(const Activity& activity) {
-    if (idle_with_ && *idle_with_ != activity) idle_with_.reset();
-    return idle_with_.has_value();
-  }
-  // These bytes do not make it the main writer.
-  void OnLoggedWhileIdle(uint64_t bytes) { fed_alone_ += bytes; }
   // Both servers see the same size, but only one may rewrite, and an idle one would drop the other's writes.
   bool IsMainWriter(uint64_t fed) const {
     const uint64_t own_bytes = fed - fed_alone_;
@@ -91,7 +73,6 @@ class AofSharing {
   bool has_yielded_ = false, has_lock_ = true, was_replica_ = false, was_first_ = false;
   uint64_t changes_given_up_ = 0;  // these alone are no reason for a new AOF
   uint64_t other_bytes_ = 0, fed_alone_ = 0;
-  std::optional<Activity> idle_with_;
   int looks_alone_ = 0;
 };
 

@@ -9,7 +9,6 @@
 #include <thread>
 #include <utility>
 
-#include "persistence/aof/aof_author.h"
 #include "persistence/aof/recovery.h"
 #include "protocol/request_writer.h"
 #include "server/base/clock.h"
@@ -132,7 +131,7 @@ void AppendOnlyFile::AnnounceSecondWriter() {
   // Until the other server has noticed this line, it relies on its own last SELECT.
   feed_.Add(fmt::format("#TS:{}\r\n", now_s()));
   feed_.Write(AofFeed::Caller::kCommand);
-  sharing_.OnOtherWrote(0, feed_.fed(), activity());
+  sharing_.OnOtherWrote(0, feed_.fed());
   feed_.DelayWritesUntil(loop_.now().mono_ms() + kOtherServerNoticesMs);
 }
 
@@ -231,30 +230,8 @@ void AppendOnlyFile::TakeLock() {
 void AppendOnlyFile::OnStream(std::string_view bytes, int64_t offset) {
   LogTime();
   positions_.BeforeStreamCommands(bytes, offset);
-  const bool is_idle = sharing_.StaysIdle(activity());
-  if ((is_idle || idle_up_to_ != 0) && !stream_.following()) [[unlikely]]
-    LogWithAuthor(bytes, is_idle);
-  else
-    feed_.Add(bytes);
+  feed_.Add(bytes);
   feed_.pace().OnWrite();
-}
-
-AofSharing::Activity AppendOnlyFile::activity() const {
-  return {.changes = stats_.dirty, .evictions = stats_.evicted_keys};
-}
-
-// `bytes` are a SELECT, another command, or both.
-void AppendOnlyFile::LogWithAuthor(std::string_view bytes, bool is_idle) {
-  const uint64_t fed_before = feed_.fed();
-  const size_t command = bytes.starts_with("*2\r\n$6\r\nSELECT") ? bytes.find('*', 1) : 0;
-  feed_.Add(bytes.substr(0, command));
-  if (command != std::string_view::npos) {
-    feed_.Add(persistence::AofAuthor{author_id_, is_idle ? std::optional(keyspace_.now_ms()) : std::nullopt}.Line());
-    feed_.Add(bytes.substr(command));
-  }
-  if (!is_idle) return;
-  idle_up_to_ = feed_.fed();
-  sharing_.OnLoggedWhileIdle(feed_.fed() - fed_before);
 }
 
 void AppendOnlyFile::OnLocal(std::string_view bytes) {
@@ -336,7 +313,7 @@ void AppendOnlyFile::Watch(int64_t now_ms) {
     feed_.WantChecksum();
   }
   if (const uint64_t before = feed_.file_bytes(); feed_.NoticeOtherWriter())
-    sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed(), activity());
+    sharing_.OnOtherWrote(feed_.file_bytes() - before, feed_.fed());
   if (auto status = rewriting() ? persistence::Status() : feed_.CheckFileExists(); !status.ok()) {
     if (WasReplaced()) return Yield();
     log::Warning(
@@ -586,7 +563,6 @@ void AppendOnlyFile::RewriteEnded(const persistence::Result<uint64_t>& base_byte
     // With appendfsync no nobody else ever says so.
     synced_stream_offset_ = std::max(synced_stream_offset_, rewritten_stream_offset_);
     feed_.MadeWhole(rewritten_up_to_);
-    if (idle_up_to_ <= rewritten_up_to_) idle_up_to_ = 0;
     ++stats_.aof_rewrites;
     log::Notice("Background AOF rewrite finished successfully: the base now has {} bytes", base_bytes_);
     disk_.Run([log = log_] { (*log)->DeleteHistory(); }, {});

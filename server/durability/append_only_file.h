@@ -17,7 +17,6 @@
 #include "persistence/aof/aof_log.h"
 #include "persistence/files/file_system.h"
 #include "protocol/error.h"
-#include "server/base/random.h"
 #include "server/durability/aof_feed.h"
 #include "server/durability/aof_sharing.h"
 #include "server/durability/background_save.h"
@@ -171,8 +170,6 @@ class AppendOnlyFile final : private StreamSink {
   bool is_wanted() const { return config_.appendonly && !has_yielded(); }
   bool is_standalone_replica() const { return !config_.has_bus() && !config_.replicaof_host.empty(); }
   bool is_shared() const { return attached_ && (feed_.has_other_writer() || !has_lock()); }
-  AofSharing::Activity activity() const;
-  void LogWithAuthor(std::string_view bytes, bool is_idle);
   void AnnounceSecondWriter();
   bool YieldIfNotAlone();
   void Yield();
@@ -216,9 +213,6 @@ class AppendOnlyFile final : private StreamSink {
   PositionRecorder positions_{[this](std::string_view line) { feed_.Add(line); }, stream_, server_state_,
                               [this] { return config_.has_bus(); }};
   AofSharing sharing_;
-  // While the AOF has commands that this server has logged as an idle one, all its commands name their author.
-  uint64_t idle_up_to_ = 0;
-  const int64_t author_id_ = static_cast<uint32_t>(RandomSeed());
   ByteCounter since_yield_;
   bool is_testing_lock_ = false, may_join_ = false;
   int written_db_ = -1;  // of the stream, at the end of what the feed has written

@@ -88,24 +88,6 @@ bool DatasetApplier::ApplyRecords(int64_t now_ms) {
   return records_->ended();
 }
 
-// Returns whether the command itself is to be applied.
-bool DatasetApplier::ApplyRemovalsBefore(std::span<const std::string_view> command, int64_t now_ms) {
-  std::vector<std::string_view> words;
-  const auto argv = TranslateCommand(command, words);
-  const CommandRow* row = ExecutableRow(commands_.FindInLog(argv), argv.size());
-  if (row == nullptr) return true;  // the dispatcher reports it
-  const int db = session_.db;
-  const DeferredRemovals::Replay replay = removals_.BeforeCommand(*loader_.author(), *row, argv, db);
-  for (const DeferredRemovals::Removal& removal : replay.before) {
-    session_.db = removal.db;
-    const std::vector<std::string_view> arguments(std::from_range, removal.command);
-    // It fails if the other server has given the key another type.
-    static_cast<void>(dispatcher_.Replay(session_, arguments, now_ms));
-  }
-  session_.db = db;
-  return !replay.skips_command;
-}
-
 bool DatasetApplier::ApplyCommand(int64_t now_ms) {
   const auto argv = loader_.argv();
   const std::string& path = loader_.file().path;
@@ -115,8 +97,6 @@ bool DatasetApplier::ApplyCommand(int64_t now_ms) {
     error_ = fmt::format("{}: at byte {}: '{}': {}", path, offset, argv[0], *missing);
     return false;
   }
-  if (loader_.author() && !ApplyRemovalsBefore(argv, now_ms)) [[unlikely]]
-    return true;
   if (evicted_keys() != 0) [[unlikely]] {
     const LoadEvictions::Replay replay = JudgeAfterEvictions(argv);
     if (replay == LoadEvictions::Replay::kImpossible)

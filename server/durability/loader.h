@@ -7,7 +7,6 @@
 #include "persistence/aof/recovery.h"
 #include "protocol/error.h"
 #include "server/clients/session.h"
-#include "server/durability/deferred_removals.h"
 #include "server/durability/key_pace.h"
 #include "server/durability/load_guard.h"
 #include "server/durability/rdb_applier.h"
@@ -63,7 +62,6 @@ class DatasetApplier {
   bool HasRoomFor(const LoadGuard::Next& next);
   bool HasRoomForCommand();
   LoadEvictions::Replay JudgeAfterEvictions(std::span<const std::string_view> command);
-  bool ApplyRemovalsBefore(std::span<const std::string_view> command, int64_t now_ms);
   bool ApplyCommand(int64_t now_ms);
   void TellProgress();
   void EndOfFile();
@@ -77,7 +75,6 @@ class DatasetApplier {
   const ValueWaits* const value_waits_;
   Session session_;  // executes the AOF's commands
   ReplayPrefetcher prefetcher_{keyspace_};
-  DeferredRemovals removals_{keyspace_};
   const int64_t expired_at_ms_;
   LoadPace pace_;
   RdbApplier applier_;

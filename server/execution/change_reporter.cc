@@ -41,6 +41,8 @@ void ChangeReporter::OnFieldsExpired(int db, uint16_t, std::string_view key, sto
                                      std::span<const std::string> fields, Left left) {
   const bool of_set = type == store::Type::kSet;
   stats_.expired_fields += fields.size();
+  --changes_;      // OnChange follows. Whatever command has met them has not changed anything by that.
+  --stats_.dirty;  // an expired key does not count either
   if (config_.notify_keyspace_events != 0) {
     pubsub_.NotifyKeyspace(db, of_set ? 's' : 'h', of_set ? "sexpired" : "hexpired", key,
                            std::vector<std::string_view>(fields.begin(), fields.end()));
@@ -49,8 +51,6 @@ void ChangeReporter::OnFieldsExpired(int db, uint16_t, std::string_view key, sto
   std::vector<std::string_view> command = {of_set ? "SREM" : "HDEL", key};
   command.insert(command.end(), fields.begin(), fields.end());
   unit_.Propagate(db, command);
-  --changes_;      // OnChange follows. Whatever command has met them has not changed anything by that.
-  --stats_.dirty;  // an expired key does not count either
 }
 
 void ChangeReporter::OnFlush(int db) {

@@ -144,7 +144,7 @@ def test_redis_cli_pipe_replays_an_aof(options):
     for port, client in ((single.port, single.client()), (cluster.source.options["proxy-port"], connect(cluster.source))):
         contains(run(["redis-cli", "-p", port, "--pipe"], input=aof), "errors: 0")
         equal(client("MGET", "total", *keys), [b"50", *[b"2"] * 50])
-        client.send_raw(b"#OFFSET:1\r\n#HISTORY:\r\n#STREAM\r\n#FOLLOWS:0\r\n#SNAPSHOT:it's\r\n#TS:1\r\n#BY:1,2\r\nPING\r\n")
+        client.send_raw(b"#OFFSET:1\r\n#HISTORY:\r\n#STREAM\r\n#FOLLOWS:0\r\n#SNAPSHOT:it's\r\n#TS:1\r\nPING\r\n")
         equal(client.read(), b"PONG")
         for line in (b"# note", b"#SUM", b"#STREAMS", b"*1\r\n$5\r\n#TS:1"):
             client.send_raw(line + b"\r\n")

@@ -5,7 +5,6 @@ import glob
 import os
 import shutil
 import signal
-import time
 from pathlib import Path
 
 import pytest
@@ -190,14 +189,6 @@ def keep_locks(dead_server):
         fcntl.flock(descriptor, fcntl.LOCK_EX)
 
 
-def until_it_has_noticed(server):
-    """Waits until the server has seen all bytes of the shared AOF."""
-    files = glob.glob(server.path("appendonlydir/*.rdb")) + glob.glob(server.path("appendonlydir/*.aof"))
-    eventually(
-        lambda: int(server.info("persistence")["aof_current_size"]) == sum(map(os.path.getsize, files)), 30, "it notices the other server"
-    )
-
-
 def until_it_has_joined(*servers):
     eventually(
         lambda: any("has another server's data" in server.log() for server in servers), 30, "a server appends to the other one's AOF"
@@ -336,47 +327,6 @@ def test_a_key_that_has_expired_on_both_servers_can_be_set_again(options):
     new.call("SET", "session", 2)
     old.call("SET", "last", 1)
     equal((old.terminate(), new.terminate(), old.start().call("GET", "session")), (0, 0, b"2"))
-
-
-@pytest.mark.parametrize("expires_on_read", [False, True])
-@pytest.mark.parametrize("idle_one", ["old", "new"])
-def test_an_idle_server_expires_nothing_that_the_other_has_renewed(options, idle_one, expires_on_read):
-    settings = AOF | {"enable_debug_command": "local"}
-    old, soon = Server(options.server, **settings).start(), int(time.time() * 1000) + 2000
-    old.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
-    with old.client() as client:
-        client.ok("SELECT", 1)
-        for key in ("renewed", "persisted", "expired", "reused"):
-            client.ok("SET", key, 1, "PXAT", soon)
-            client.ok("HSETEX", f"{key} hash", "PXAT", soon, "FIELDS", 1, "field", 1)
-        client.ok("HSETEX", "hash", "PXAT", soon, "FIELDS", 2, "renewed", 1, "expired", 1)
-    new = Server(options.server, directory=old.directory, **settings).start()
-    new.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
-    idle, busy = (old, new) if idle_one == "old" else (new, old)
-    with busy.client() as client, idle.client() as idle_client:
-        for connection in (client, idle_client):
-            connection.ok("SELECT", 1)
-        # These commands have the same result if the keys have expired already.
-        for key in ("renewed", "reused"):
-            client.ok("SET", key, 2, "EX", 3600)
-            client.ok("HSETEX", f"{key} hash", "EX", 3600, "FIELDS", 1, "field", 2)
-        client.ok("SET", "persisted", 2)
-        client.ok("HSETEX", "hash", "EX", 3600, "FIELDS", 1, "renewed", 2)
-        until_it_has_noticed(idle)
-        eventually(lambda: time.time() * 1000 > soon + 1, 30, "the keys are due")
-        if expires_on_read:
-            idle_client.ok("MGET", "renewed", "persisted", "expired")
-        idle.call("DEBUG", "SET-ACTIVE-EXPIRE", 1)
-        eventually(lambda: idle_client.ok("DBSIZE") == 0, 30, "the idle server expires its keys")
-        # These must not find the values that have expired on this server.
-        for name in ("expired", "reused"):
-            idle_client.pipeline([("MULTI",), ("INCR", name), ("HINCRBY", f"{name} hash", "field", 1), ("EXEC",)])
-    equal((old.terminate(), new.terminate()), (0, 0))
-    with old.start().client() as client:
-        client.ok("SELECT", 1)
-        equal(client.ok("MGET", "renewed", "persisted", "expired", "reused"), [b"2", b"2", b"1", b"1"])
-        equal([client.ok("HGET", f"{key} hash", "field") for key in ("renewed", "expired", "reused")], [b"2", b"1", b"1"])
-        equal((client.ok("HGETALL", "hash"), client.ok("TTL", "reused")), ([b"renewed", b"2"], -1))
 
 
 def test_a_write_after_an_expiration_is_replayed_alike_beside_another_server(options):
