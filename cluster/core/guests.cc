@@ -129,11 +129,11 @@ void Core::Impl::AddGuest(const NodeId& id) {
   WantSave();
 }
 
-// Tools connect to every listed node, so one that has stopped must go at once. A member's report only bridges the time
-// until the guest connects to this node.
+// Tools connect to every listed node, so one that has stopped must go at once. Reports count while its link is open,
+// because Redis does not ping a node of which gossip has fresh news.
 bool Core::Impl::IsListed(const Guest& guest) const {
   if (guest.link == 0) return guest.reported_ms != 0 && now - guest.reported_ms <= options.node_timeout_ms;
-  return links.contains(guest.link) && now - guest.heard_ms <= kGuestListedMs + options.node_timeout_ms;
+  return links.contains(guest.link) && now - guest.reported_ms <= kGuestListedMs + options.node_timeout_ms;
 }
 
 const Guest* Core::Impl::FindListedGuest(const NodeId& id) const {
@@ -156,7 +156,7 @@ Guest* Core::Impl::ListGuest(const NodeId& id, const Endpoint& endpoint) {
 std::vector<Extensions::Guest> Core::Impl::GuestsToReport() const {
   std::vector<Extensions::Guest> reported;
   for (const auto& [id, guest] : guests)
-    if (guest.link != 0 && IsListed(guest)) reported.push_back({id, guest.endpoint});
+    if (links.contains(guest.link) && now - guest.heard_ms <= kGuestListedMs) reported.push_back({id, guest.endpoint});
   return reported;
 }
 

@@ -5,7 +5,7 @@
 
 namespace tessera::tools {
 
-// Leaves `login` as it is if it has a user or a password. The result must not go to another host.
+// Leaves `login` as it is if it has a user or a password. Use it only for a deployment that is reached on this machine.
 void TakeLoginFromServerVariables(ConnectionOptions& login);
 bool IsInImage();
 
