@@ -1,9 +1,11 @@
 #include "server/durability/data_files.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <ctime>
 #include <filesystem>
 #include <utility>
@@ -232,8 +234,10 @@ bool DataFiles::IsLater(const std::string& rdb, const std::string& other_rdb) {
 // That primary's save may also end after the last look, because both syncs often return together. Only an exchange
 // shows which file has been replaced.
 persistence::Status DataFiles::GiveRdbItsName(const std::string& from) {
+  if (!is_snapshot_received_) return volume_.Rename(from, dbfilename_);
+  if (renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, dbfilename_.c_str(), RENAME_NOREPLACE) == 0) return {};
   std::error_code error;
-  const bool may_exchange = is_snapshot_received_ && std::filesystem::is_regular_file(rdb_path_, error);
+  const bool may_exchange = std::filesystem::is_regular_file(rdb_path_, error);
   if (!may_exchange || !volume_.Exchange(from, dbfilename_).ok()) return volume_.Rename(from, dbfilename_);
   const bool has_replaced_later_save = IdentifyRdb(from).id != present_rdb_.id && IsLater(from, dbfilename_);
   if (!has_replaced_later_save) {

@@ -489,7 +489,7 @@ def test_a_replica_in_the_directory_of_its_primary_doubles_no_write(options, fil
     equal((replica.terminate(), primary.terminate(), primary.start().call("GET", "count")), (0, 0, b"3"))
 
 
-@pytest.mark.parametrize(("files", "slow_call"), [(SNAPSHOTS, "sync"), (DEFAULTS, "sync"), (DEFAULTS, "rename")])
+@pytest.mark.parametrize(("files", "slow_call"), [(SNAPSHOTS, "sync"), (DEFAULTS, "sync"), (DEFAULTS, "rename"), (DEFAULTS, "first rename")])
 def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_primary(options, files, slow_call):
     files = {"save": None} | files
     disks = SlowDisks()
@@ -498,7 +498,9 @@ def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_prima
     disks.slow_down(replica, sync_s=HUNG)
     replica.call("REPLICAOF", primary.host, primary.port)
     eventually(lambda: replica.info()["master_link_status"] == "up", 30, "the replica has its copy")
-    if slow_call == "rename":
+    if slow_call == "first rename":
+        os.remove(primary.path("dump.rdb"))
+    if slow_call != "sync":
         # The replica reserves space for its file after the last look at the primary's.
         disks.slow_down(replica, change_s=0.5)
         eventually(lambda: all(os.stat(path).st_blocks > 16 for path in glob.glob(primary.path("temp-*"))), 60, "the replica has looked")
