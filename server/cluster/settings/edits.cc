@@ -3,7 +3,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <ranges>
 #include <span>
 #include <utility>
@@ -11,10 +10,8 @@
 
 #include "server/base/one_line.h"
 #include "server/cluster/settings/shared_changes.h"
-#include "server/config/config_file.h"
 #include "server/config/password_hash.h"
 #include "server/config/supervision.h"
-#include "server/config/text_file.h"
 #include "server/execution/user_file.h"
 #include "server/records/log.h"
 
@@ -23,7 +20,6 @@ namespace {
 
 constexpr std::string_view kRecordPrefix = "configured ";
 constexpr std::string_view kUnnamed = "-";
-constexpr const char* kHandWrittenRecord = "users were hand-written";
 // These divide the three parts of a record.
 constexpr char kEarlierMark = ';', kOverwrittenMark = '|';
 constexpr size_t kDigestDigits = 16;
@@ -44,26 +40,13 @@ std::string_view From(char mark, std::string_view record) {
   return record.substr(std::min(record.find(mark), record.size()));
 }
 
-bool IsCurrentIn(std::string_view record, const std::optional<std::string>& value) {
-  return record.substr(0, record.find(kEarlierMark)).contains(DigestOfValue(value));
-}
-
-// Whether the file that defines the users has text that only a server writes. ACL files allow no comments.
-bool HasServersText(const Services& services) {
-  const std::string& aclfile = services.config.aclfile;
-  const std::string& path = aclfile.empty() ? services.options.config_file() : aclfile;
-  std::error_code error;
-  if (!std::filesystem::is_regular_file(path, error)) return false;
-  return config::ReadFile(path).value_or("").contains(aclfile.empty() ? config::kRewriteSignature : "sanitize-payload");
-}
-
 // As IsEdited. The operator may have meant a return to a former value, so the log says that it has no effect.
 bool CheckForEdit(const cluster::settings::Saved& saved, const std::string& entry,
                   const std::optional<std::string>& value) {
   if (IsEdited(saved, entry, value)) return true;
   const std::string_view record = saved.last_applied.at(RecordName(entry));
   const bool is_user = shared::IsOfKind(entry, shared::kUser);
-  const bool is_former = !IsCurrentIn(record, value);
+  const bool is_former = !record.substr(0, record.find(kEarlierMark)).contains(DigestOfValue(value));
   const auto stored = saved.state.entries.find(entry);
   const bool differs = stored == saved.state.entries.end() || stored->second.body != value.value_or("");
   if (is_former && differs)
@@ -149,18 +132,13 @@ void ConfigurationEdits::FindUserEdits(const cluster::settings::Saved& saved, co
   const Values rules = RulesOf(users);
   for (const auto& [entry, text] : rules) configured_[entry] = {DigestOfValue(text)};
   channel_mark_ = ChannelMark(services_.config);
-  const bool has_servers_text = HasServersText(services_);
-  const bool stems_from_own_write = has_servers_text && saved.last_applied.contains(kHandWrittenRecord);
-  were_users_hand_written_ = !has_servers_text || stems_from_own_write;
   std::optional<Values> other_rules;
   for (const std::string& entry : saved.state.entries | std::views::keys) {
     const auto record = saved.last_applied.find(RecordName(entry));
     if (!shared::IsOfKind(entry, shared::kUser) || record == saved.last_applied.end()) continue;
     const bool has_same_channels = record->second.contains(channel_mark_);
     if (!has_same_channels && !other_rules) other_rules = RulesWithOtherChannels();
-    const std::optional<std::string> value = ValueIn(has_same_channels ? rules : *other_rules, entry);
-    const bool has_lost_line = !value && entry != kDefaultUserEntry && !IsCurrentIn(record->second, value);
-    if ((stems_from_own_write && has_lost_line) || CheckForEdit(saved, entry, value))
+    if (CheckForEdit(saved, entry, ValueIn(has_same_channels ? rules : *other_rules, entry)))
       NoteEdit(saved, entry, rules, users);
   }
 }
@@ -284,8 +262,6 @@ void ConfigurationEdits::Record(cluster::settings::Agent& agent) {
     record += kOverwrittenMark;
     append(overwritten_);
   }
-  records.erase(kHandWrittenRecord);
-  if (were_users_hand_written_ && !overwritten_.empty() && !agent.state().entries.empty()) records[kHandWrittenRecord];
   if (records != agent.saved().last_applied) agent.ChangeSaved().last_applied = std::move(records);
 }
 

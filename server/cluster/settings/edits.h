@@ -7,8 +7,6 @@
 //     configuration that was brought up to date once must not bring a revoked password back.
 //   - The values that it had before this node wrote the file, since this node's last edit. Deployments often create the
 //     file again, and that cannot be told from an edit that undoes the change.
-// A hand-written file that is created again lacks the text that a server adds. So a user that is missing from a file with
-// that text is deleted. Other former values still stay without effect, because they could be revoked passwords.
 // Without a record, nothing is known and the entry stays. Owned by SettingsShell; loop thread.
 #pragma once
 
@@ -76,7 +74,6 @@ class ConfigurationEdits {
   Digests overwritten_, earlier_;
   std::string_view channel_mark_;  // names the acl-pubsub-default with which the users were read
   std::set<std::string> users_at_start_;
-  bool were_users_hand_written_ = false;  // before this node first wrote their file
   Values pending_;
   std::map<std::string, uint64_t> versions_;  // of the entries, when their edits were found
 };

@@ -248,22 +248,6 @@ def test_files_that_are_created_again_undo_no_change(options, is_from_a_server):
     equal(option(server, "maxmemory-samples"), "8")
 
 
-@pytest.mark.parametrize(("save", "load"), [("ACL SAVE", "ACL LOAD"), ("ACL SAVE", "restart"), ("CONFIG REWRITE", "restart")])
-def test_a_user_that_is_removed_from_a_saved_file_is_deleted(options, save, load):
-    server, configuration, users = node_with_files(options)
-    if save == "CONFIG REWRITE":
-        restart([server], aclfile=None)
-        wait_until_ready([server])
-    for name in ("shop", "billing"):
-        server.call("CLUSTER", "APPLY", "ACL", "SETUSER", name, "on", ">secret")
-        server.call(*save.split())
-        for file in (configuration, users):
-            file.write_text("".join(line for line in file.read_text().splitlines(True) if f"user {name}" not in line))
-        restart_cleanly(server) if load == "restart" else server.call(*load.split())
-        assert not accepts(server, name, "secret")
-        eventually(lambda: f"All nodes now have the user {name}" in server.log(), 60, "the deletion is shared")
-
-
 def test_a_file_that_has_lost_a_saved_option_gets_a_warning(options):
     server, configuration, _ = node_with_files(options)
     server.call("CLUSTER", "APPLY", "CONFIG", "SET", "timeout", 300)
