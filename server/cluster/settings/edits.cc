@@ -197,7 +197,11 @@ std::function<void()> ConfigurationEdits::BeforeWriting(File file) {
   }
   for (const auto& [entry, digest] : written)
     configured_.try_emplace(entry, std::set{std::string(kUnnamed)}).first->second.insert(digest);
-  return [this, decided] {
+  return [this, written, decided] {
+    // The next start keeps only the value that it finds, also of a setting that the command line may override.
+    for (const auto& [entry, digest] : written)
+      for (const std::string& former : configured_[entry])
+        if (former != digest) overwritten_[entry].insert(former);
     for (const auto& [entry, digest] : decided) overwritten_[entry].merge(std::exchange(configured_[entry], {digest}));
   };
 }

@@ -248,6 +248,24 @@ def test_files_that_are_created_again_undo_no_change(options, is_from_a_server):
     equal(option(server, "maxmemory-samples"), "8")
 
 
+def test_a_configuration_that_is_created_again_brings_no_user_back(options):
+    server, configuration, _ = node_with_files(options)
+    original = "user app on >old\nuser leaver on >secret\n"
+    configuration.write_text(original)
+    restart([server], aclfile=None)
+    wait_until_ready([server])
+    server.call("CLUSTER", "APPLY", "ACL", "SETUSER", "app", "resetpass", ">new")
+    server.call("CLUSTER", "APPLY", "ACL", "DELUSER", "leaver")
+    server.call("CONFIG", "REWRITE")
+    restart_cleanly(server)
+    configuration.write_text(original)
+    restart_cleanly(server)
+    equal([accepts(server, *login) for login in (["leaver", "secret"], ["app", "old"], ["app", "new"])], [False, False, True])
+    configuration.write_text("user app on >edited\n")
+    restart_cleanly(server)
+    assert accepts(server, "app", "edited")
+
+
 def test_a_file_that_has_lost_a_saved_option_gets_a_warning(options):
     server, configuration, _ = node_with_files(options)
     server.call("CLUSTER", "APPLY", "CONFIG", "SET", "timeout", 300)
