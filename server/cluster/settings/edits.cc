@@ -198,10 +198,10 @@ std::function<void()> ConfigurationEdits::BeforeWriting(File file) {
   for (const auto& [entry, digest] : written)
     configured_.try_emplace(entry, std::set{std::string(kUnnamed)}).first->second.insert(digest);
   return [this, written, decided] {
-    // The next start keeps only the value that it finds, also of a setting that the command line may override.
+    // It is not known whether a user is from the file or from the command line, so its former rules are kept too.
     for (const auto& [entry, digest] : written)
       for (const std::string& former : configured_[entry])
-        if (former != digest) overwritten_[entry].insert(former);
+        if (former != digest && shared::IsOfKind(entry, shared::kUser)) overwritten_[entry].insert(former);
     for (const auto& [entry, digest] : decided) overwritten_[entry].merge(std::exchange(configured_[entry], {digest}));
   };
 }

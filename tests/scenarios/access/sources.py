@@ -266,6 +266,17 @@ def test_a_configuration_that_is_created_again_brings_no_user_back(options):
     assert accepts(server, "app", "edited")
 
 
+def test_config_rewrite_hides_no_rollback_of_the_command_line(options):
+    server, *_ = node_with_files(options)
+    restart([server], maxmemory_samples=6)
+    wait_until_ready([server])
+    server.call("CLUSTER", "APPLY", "CONFIG", "SET", "maxmemory-samples", 7)
+    server.call("CONFIG", "REWRITE")
+    for value in (7, 6):
+        equal(server.terminate(), 0)
+        all_have([server.start(maxmemory_samples=value)], "maxmemory-samples", str(value))
+
+
 def test_a_file_that_has_lost_a_saved_option_gets_a_warning(options):
     server, configuration, _ = node_with_files(options)
     server.call("CLUSTER", "APPLY", "CONFIG", "SET", "timeout", 300)

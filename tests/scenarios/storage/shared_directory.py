@@ -489,7 +489,9 @@ def test_a_replica_in_the_directory_of_its_primary_doubles_no_write(options, fil
     equal((replica.terminate(), primary.terminate(), primary.start().call("GET", "count")), (0, 0, b"3"))
 
 
-@pytest.mark.parametrize(("files", "slow_call"), [(SNAPSHOTS, "sync"), (DEFAULTS, "sync"), (DEFAULTS, "rename"), (DEFAULTS, "first rename")])
+@pytest.mark.parametrize(
+    ("files", "slow_call"), [(SNAPSHOTS, "sync"), (DEFAULTS, "sync"), (DEFAULTS, "rename"), (DEFAULTS, "first rename")]
+)
 def test_a_replica_with_a_slow_disk_does_not_replace_the_later_save_of_its_primary(options, files, slow_call):
     files = {"save": None} | files
     disks = SlowDisks()
