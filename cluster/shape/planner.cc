@@ -27,13 +27,18 @@ Plan AwaitReport(const Member& member, const std::string& problem) {
   return {State::kWaiting, fmt::format("no report from {}: {}", member.label, problem)};
 }
 
-std::optional<Plan> FindOutage(const Observation& observation) {
+std::optional<Plan> FindLostVoter(const Observation& observation) {
   for (const Member& member : observation.members)
     if (!observation.has_majority && member.listed && member.replaced && member.slots == 0)
       return Plan{State::kWaiting,
                   fmt::format("the voters have no majority, and another node has the name or address of "
                               "{}. If the old node is gone for good, run CLUSTER FORGET {} on every node",
                               member.label, member.id.view())};
+  return std::nullopt;
+}
+
+std::optional<Plan> FindOutage(const Observation& observation) {
+  if (std::optional<Plan> plan = FindLostVoter(observation)) return plan;
   for (const Member& member : observation.members) {
     if (!member.down || member.slots == 0) continue;
     const bool has_copy = std::ranges::any_of(observation.members, [&](const Member& other) {
@@ -217,9 +222,9 @@ Plan RelayPlan(const Observation& observation, const Declaration& declaration, c
   Plan plan = {State::kWorking, fmt::format("waiting for the coordinator {}", coordinator.label)};
   if (is_current) plan = {verdict.state, verdict.detail};
   if (!problem.empty()) plan = AwaitReport(coordinator, problem);
-  // A coordinator that waits knows the cause better.
-  if (!is_current || !problem.empty() || verdict.state != State::kWaiting)
-    plan = FindOutage(observation).value_or(plan);
+  // A coordinator that waits knows the cause better. But if it is new, it has never heard of the lost voters.
+  const bool coordinator_waits = is_current && problem.empty() && verdict.state == State::kWaiting;
+  plan = (coordinator_waits ? FindLostVoter(observation) : FindOutage(observation)).value_or(plan);
   if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;
   if (declaration.paused) plan.state = State::kPaused;
   plan.roles = RelayRoles(observation, verdict);
