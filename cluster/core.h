@@ -168,7 +168,8 @@ class Core {
   void CancelHandOver(Millis now, Effects& effects);
   // The last step of a shutdown (voting/departure.h). The process should then run until MayExit(), for some seconds at
   // most, and must accept no writes while stopping(). CancelHandOver undoes it.
-  void BeginStop(Millis now, Effects& effects);
+  // `keeps_writes`: the files will have every write.
+  void BeginStop(Millis now, bool keeps_writes, Effects& effects);
   bool stopping() const;
   bool MayExit() const;
   // In a group, on any member: the primary hands over to `to`, or to its best replica if `to` is empty.

@@ -106,6 +106,7 @@ add_test(NAME sim_compared COMMAND sim --compare --seed 1 --seeds 100 --keep-goi
 add_test(NAME sim_shrink_with_dead_replica COMMAND sim --shape any --seed 100206)
 add_test(NAME sim_shrink_with_stand_in COMMAND sim --shape declared --seed 500225)
 add_test(NAME sim_held_forced_failovers COMMAND sim --shape group --seed 982801603)
+add_test(NAME sim_replica_that_restarted_empty COMMAND sim --shape declared --seed 659087102)
 add_test(NAME sim_large_shape COMMAND sim --shape declared --nodes 100 --seed 2)
 set_tests_properties(sim_large_shape PROPERTIES LABELS seeds COST 1000)
 add_test(NAME sim_sick_nodes COMMAND sim --sick --seed 1 --seeds 150 --keep-going)
@@ -114,7 +115,7 @@ add_test(NAME sim_large COMMAND sim --nodes 100 --seed 1 --seeds 4 --keep-going)
 add_test(NAME sim_lost_hosts COMMAND sim --hosts --seed 1 --seeds 80 --keep-going)
 set_tests_properties(sim_lives sim_groups sim_all_voters sim_zones sim_shapes sim_sick_nodes sim_large sim_lost_hosts sim_sync
                      sim_compared sim_shrink_with_dead_replica sim_shrink_with_stand_in sim_held_forced_failovers
-                     PROPERTIES LABELS seeds COST 1000)
+                     sim_replica_that_restarted_empty PROPERTIES LABELS seeds COST 1000)
 
 # Fuzz targets with the seeded driver (fuzz/fuzz.h). One line each.
 add_custom_target(fuzzers)

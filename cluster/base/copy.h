@@ -34,6 +34,15 @@ struct Copy {
   bool of_this_shard() const { return caught_up() || state == CopyState::kBehind; }
 };
 
+// The writes that a primary's successor should have (copies/primary_wait.h). A replica reports none.
+struct SettledWrites {
+  // When a replica without them waits for this node. The numbers are sent on the bus.
+  enum class Awaited : uint8_t { kNever = 1, kAfterCrash = 2, kAfterStop = 3 };
+
+  ReplicationOffset offset = 0;
+  Awaited awaited = Awaited::kNever;
+};
+
 // Whether `a` makes a better primary than `b`. Offsets come last: they only compare within one history.
 bool IsBetter(const Copy& a, const Copy& b);
 

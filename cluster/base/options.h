@@ -52,6 +52,7 @@ struct Options {
   bool has_shape = false;           // other nodes cannot make it forget a node that answers or owns slots
   bool abstains = false;            // this node asks to be left out of the listed voters
   bool has_databases = false;       // this node can hold keys in more than one database
+  bool is_cache = false;            // it may evict any key, or has no persistence
   bool ignores_meet = false;        // a MEET message from an unknown node counts as a PING
   HashPrefixes hash_prefixes;       // for a node that belongs to no cluster yet; see Core::hash_prefixes
   GroupOptions group;

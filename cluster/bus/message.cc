@@ -19,7 +19,7 @@
 //   2168  46    announced address as text, zero-terminated; empty = take it from the socket
 //   2214  u16   number of extensions
 //   2216  8     zero; from Tessera, the version of its voters (voters.h)
-//   2224  8     unused, zero
+//   2224  8     zero; from Tessera, its settled writes (copy.h): awaited u8, offset u56
 //   2232  10    zero; from Tessera, its copy of the data (copy.h): offset u64, state u8,
 //               flags u8 (bit 0 its disk fails, bit 1 leftover, bit 2 its disk is slow, bit 3 saving,
 //               bit 4 provisional, bit 5 it lacks a majority, bit 6 it has no doubt of the receiver,
@@ -43,8 +43,10 @@
 //   auth-req, auth-ack, mfstart have none
 #include "cluster/bus/message.h"
 
+#include <algorithm>
 #include <cassert>
 #include <limits>
+#include <utility>
 
 #include "cluster/bus/message_extensions.h"
 #include "cluster/bus/message_fields.h"
@@ -118,6 +120,21 @@ void ReadModule(FieldReader& r) {
   r.Raw(size);
 }
 
+constexpr int kSettledOffsetBits = 56;
+constexpr uint64_t kSettledOffsetMax = (uint64_t{1} << kSettledOffsetBits) - 1;
+
+uint64_t EncodeSettled(const SettledWrites& settled) {
+  const uint64_t offset = std::min(static_cast<uint64_t>(settled.offset), kSettledOffsetMax);
+  return uint64_t{std::to_underlying(settled.awaited)} << kSettledOffsetBits | offset;
+}
+
+std::optional<SettledWrites> DecodeSettled(uint64_t field) {
+  using Awaited = SettledWrites::Awaited;
+  const auto awaited = static_cast<Awaited>(field >> kSettledOffsetBits);
+  if (awaited < Awaited::kNever || awaited > Awaited::kAfterStop) return std::nullopt;
+  return SettledWrites{static_cast<ReplicationOffset>(field & kSettledOffsetMax), awaited};
+}
+
 void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t extensions) {
   w.Raw(kSignature);
   w.U32(0);  // length, patched at the end
@@ -134,7 +151,7 @@ void WriteHeader(FieldWriter& w, const Header& h, uint16_t count, uint16_t exten
   w.Padded(std::string_view(h.ip).substr(0, kAddressSize - 1), kAddressSize);
   w.U16(extensions);
   w.U64(h.voters_version);
-  w.Zeros(8);
+  w.U64(h.settled ? EncodeSettled(*h.settled) : 0);
   w.U64(static_cast<uint64_t>(h.copy.offset));
   w.U8(static_cast<uint8_t>(h.copy.state));
   w.U8((h.copy.disk_fails ? kDiskFailsFlag : 0) | (h.copy.leftover ? kLeftoverFlag : 0) |
@@ -249,7 +266,7 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   h.ip = r.Word(kAddressSize);
   uint16_t extensions = r.U16();
   const uint64_t voters_version = r.U64();
-  r.Raw(8);
+  const uint64_t settled = r.U64();
   Copy copy;
   copy.offset = static_cast<ReplicationOffset>(r.U64());
   copy.state = static_cast<CopyState>(r.U8());
@@ -262,6 +279,7 @@ std::variant<Message, DecodeError> Decode(std::string_view bytes) {
   const uint16_t abilities = r.U16();
   h.abilities = mark == kTesseraMark ? abilities : 0;
   if (h.abilities != 0 && copy.state <= CopyState::kCurrent) h.copy = copy;
+  if (h.abilities != 0) h.settled = DecodeSettled(settled);
   h.provisional = h.abilities != 0 && (copy_flags & kProvisionalFlag) != 0;
   h.lacks_majority = h.abilities != 0 && (copy_flags & kLacksMajorityFlag) != 0;
   h.link_up = h.abilities != 0 && (copy_flags & kLinkUpFlag) != 0;

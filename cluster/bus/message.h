@@ -60,6 +60,7 @@ struct Header {
   bool lacks_majority = false;  // likewise; no majority of the voters has answered the sender within a node timeout
   bool has_no_doubt = false;    // likewise; the sender has done nothing lately that could replace the receiver
   bool link_up = false;  // likewise; the sender is a replica, and may still receive writes from its primary
+  std::optional<SettledWrites> settled;  // likewise; none from a restarted primary that does not serve yet
   HashPrefixes hash_prefixes;
 };
 
@@ -158,6 +159,12 @@ struct Extensions {
   std::optional<Millis> ping_ms;  // in a ping on a link that the receiver has opened, and in its pong
   std::optional<MemberReport> member;
   std::optional<SettingsReport> settings;
+  struct FailedPrimary {  // the receiver's; see copies/primary_wait.h
+    NodeId id;
+    ReplicationOffset settled_offset = 0;
+    Millis awaited_ms = 0;
+  };
+  std::optional<FailedPrimary> failed_primary;
 };
 
 struct GossipBody {

@@ -31,6 +31,7 @@
 //      type 0x7420 failover   replica priority u32, time limit of a manual failover u32 (ms) [, host u64]
 //      type 0x7421 placement  zone u64, host u64, rule u64 (always 1; 0.5.0 reads it)
 //      type 0x7422 ping time  u64, by the clock of the node that sends the ping; the pong repeats it
+//      type 0x7423 failed     the receiver's primary: id 40, its settled offset u64, time left to wait for it u64 (ms)
 //      type 0x7430 process    number u64, question u64, answer u64, original u64
 #include "cluster/bus/message_extensions.h"
 
@@ -68,6 +69,7 @@ enum ExtensionType : uint16_t {
   kFailoverOptions = 0x7420,
   kPlacement = 0x7421,
   kPingTime = 0x7422,
+  kFailedPrimary = 0x7423,
   kProcess = 0x7430,
 };
 
@@ -156,6 +158,15 @@ void WritePingTime(FieldWriter& w, Millis ping_ms) {
   w.U16(kPingTime);
   w.U16(0);
   w.U64(static_cast<uint64_t>(ping_ms));
+}
+
+void WriteFailedPrimary(FieldWriter& w, const Extensions::FailedPrimary& primary) {
+  w.U32(kExtensionHeaderSize + NodeId::kLength + 16);
+  w.U16(kFailedPrimary);
+  w.U16(0);
+  w.Id(primary.id);
+  w.U64(static_cast<uint64_t>(primary.settled_offset));
+  w.U64(static_cast<uint64_t>(primary.awaited_ms));
 }
 
 void WriteGuest(FieldWriter& w, const Extensions::Guest& guest) {
@@ -298,6 +309,7 @@ void WriteExtensions(FieldWriter& w, const Extensions& e) {
   if (e.failover) WriteFailoverOptions(w, *e.failover);
   if (e.placement) WritePlacement(w, *e.placement);
   if (e.ping_ms) WritePingTime(w, *e.ping_ms);
+  if (e.failed_primary) WriteFailedPrimary(w, *e.failed_primary);
   if (e.member) WriteMemberReport(w, *e.member);
   if (e.settings) WriteSettingsReport(w, *e.settings);
   if (e.secret) {
@@ -315,7 +327,8 @@ size_t CountExtensions(const Extensions& e) {
          (e.client.tls_port != 0) + (e.challenge ? 1 : 0) + (e.proof ? 1 : 0) + (e.secret ? 1 : 0) +
          (e.voters ? 1 : 0) + (e.member ? 1 : 0) + (e.settings ? 1 : 0) + (e.zone ? 1 : 0) + (e.failover ? 1 : 0) +
          (e.placement ? 1 : 0) + (e.ping_ms ? 1 : 0) + (e.in_sync && e.in_sync->followed ? 1 : 0) +
-         (e.in_sync && e.in_sync->lineage ? 1 : 0) + (e.process ? 1 : 0) + !e.password_codes.empty() + e.guests.size();
+         (e.in_sync && e.in_sync->lineage ? 1 : 0) + (e.process ? 1 : 0) + !e.password_codes.empty() + e.guests.size() +
+         (e.failed_primary ? 1 : 0);
 }
 
 void ReadExtension(FieldReader& message, Extensions& e) {
@@ -411,6 +424,10 @@ void ReadExtension(FieldReader& message, Extensions& e) {
       break;
     case kPingTime:
       e.ping_ms = static_cast<Millis>(payload.U64());
+      break;
+    case kFailedPrimary:
+      e.failed_primary = Extensions::FailedPrimary{payload.Id(), static_cast<ReplicationOffset>(payload.U64()),
+                                                   static_cast<Millis>(std::min<uint64_t>(payload.U64(), kLeaseMsMax))};
       break;
     case kMemberReport:
       e.member = MemberReport{payload.U64(), payload.U16(), payload.U16(), static_cast<Keys>(payload.U8())};

@@ -28,28 +28,39 @@ void OwnCopy::OnPromoted() {
   gap_.reset();
 }
 
-void OwnCopy::OnNewPrimary(const NodeView& successor, bool handed_over) {
+void OwnCopy::OnNewPrimary(const NodeView& successor, FormerRole former) {
   const bool has_just_claimed = successor.claims_slots && successor.data_received_ms == view_.now;
   const bool has_same_offset = has_just_claimed && successor.offset == view_.replication.offset;
-  const bool has_same_files = has_just_claimed && successor.copy.offset == view_.files_end;
-  equal_at_ms_.reset();
-  if ((Current().state == CopyState::kCurrent && (handed_over || has_same_offset)) || has_same_files)
-    equal_at_ms_ = view_.now;
+  // A third node may report the takeover first. The successor's offset is then from before it got the files' end.
+  const bool has_same_files = (has_just_claimed && successor.copy.offset == view_.files_end) ||
+                              (former.offered_files && successor.copy.offset <= view_.files_end);
+  equal_.reset();
+  if (has_same_files) {
+    equal_ = {view_.now, std::max(successor.offset, *view_.files_end), former.was_primary};
+  } else if (Current().state == CopyState::kCurrent && (former.handed_over || has_same_offset)) {
+    equal_ = {view_.now, view_.replication.offset, former.was_primary};
+  }
   tracker_.OnNewPrimary(view_.now);
   gap_.reset();
 }
 
-std::optional<Millis> OwnCopy::EqualShortlyBeforeFailureOf(const NodeView& failed) const {
-  if (tracker_.state() != CopyState::kBehind || !equal_at_ms_) return std::nullopt;
-  const bool failed_soon = failed.data_received_ms - *equal_at_ms_ <= view_.options.node_timeout_ms;
+std::optional<Millis> OwnCopy::StillEqualTo(const NodeView& failed,
+                                            std::optional<ReplicationOffset> settled_offset) const {
+  if (tracker_.state() != CopyState::kBehind || !equal_) return std::nullopt;
   // Another replica may have confirmed writes of the new primary.
-  const auto may_have_more = [&, failover_ms = *equal_at_ms_](const NodeView* node) {
+  const auto may_have_more = [&, failover_ms = equal_->at_ms](const NodeView* node) {
     if (node == &view_.me() || node == &failed || node->shard_id != view_.me().shard_id) return false;
     if (Failed(*node) && node->fail_since_ms <= failover_ms) return false;
     const bool has_reported = node->data_received_ms > failed.data_received_ms + view_.options.node_timeout_ms / 2;
     return !has_reported || node->copy.offset > view_.replication.data_offset;
   };
-  return failed_soon && std::ranges::none_of(view_.nodes.all(), may_have_more) ? equal_at_ms_ : std::nullopt;
+  if (std::ranges::any_of(view_.nodes.all(), may_have_more)) return std::nullopt;
+  const bool has_no_new_writes = settled_offset && *settled_offset <= equal_->offset;
+  if (has_no_new_writes) return std::max(equal_->at_ms, failed.data_received_ms);
+  // Redis would elect a replica that has only changed its primary, but no former primary. A cache prefers any copy.
+  const bool failed_soon = failed.data_received_ms - equal_->at_ms <= view_.options.node_timeout_ms;
+  const bool may_lose_writes = !equal_->was_primary || view_.options.is_cache;
+  return failed_soon && may_lose_writes ? std::optional(equal_->at_ms) : std::nullopt;
 }
 
 void OwnCopy::OnNewShard() {
@@ -81,7 +92,7 @@ Decisions OwnCopy::OnReplicationStatus() {
   if (followed == nullptr || !IsPrimary(*followed)) return {};
   if (!replication.primary.empty() && replication.primary != followed->id) return {};  // the shell has not followed yet
   if (replication.dataset != Dataset::kWhole) return WatchGap(*followed);
-  if (replication.cannot_follow) equal_at_ms_.reset();
+  if (replication.cannot_follow) equal_.reset();
   Decisions out;
   if (tracker_.OnProgress({.link_up = replication.primary_link_up,
                            .last_io_ms = replication.primary_last_io_ms,

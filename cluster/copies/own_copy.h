@@ -25,12 +25,15 @@ class OwnCopy {
   CopyState state() const { return has_stopped() ? CopyState::kBehind : tracker_.state(); }
 
   void OnPromoted();
-  // `handed_over`: this node has paused its writes for a manual failover to `successor`.
-  void OnNewPrimary(const NodeView& successor, bool handed_over);
+  struct FormerRole {
+    bool was_primary = false;
+    bool handed_over = false;    // this node has paused its writes for a manual failover to the successor
+    bool offered_files = false;  // it has restarted, and has asked the successor to take over
+  };
+  void OnNewPrimary(const NodeView& successor, FormerRole former);
   // A new primary can fail before any replica has caught up with it. A copy that was equal to the primary's at the
-  // failover then lacks no more than a lagging replica does. Returns the time of the failover if that is the case,
-  // and no other replica may have more.
-  std::optional<Millis> EqualShortlyBeforeFailureOf(const NodeView& failed) const;
+  // failover may then succeed it, unless another replica may have more. Returns the time from which that copy ages.
+  std::optional<Millis> StillEqualTo(const NodeView& failed, std::optional<ReplicationOffset> settled_offset) const;
   void OnNewShard();
   // `offset`: where the files end, if they say.
   Decisions OnFilesLoaded(std::optional<ReplicationOffset> offset);
@@ -63,8 +66,13 @@ class OwnCopy {
   std::optional<Gap> gap_;  // only of a copy that had caught up
   // While the copy is foreign: this node brought no other shard's data, so any data in its files is this shard's.
   bool joined_clean_ = false;
-  // When this node began to follow its primary, if both had the same data then. It is not saved.
-  std::optional<Millis> equal_at_ms_;
+  // The failover to this node's primary, if both had the same data then. It is not saved.
+  struct EqualStart {
+    Millis at_ms;
+    ReplicationOffset offset;
+    bool was_primary;
+  };
+  std::optional<EqualStart> equal_;
 };
 
 }  // namespace tessera::cluster

@@ -143,6 +143,8 @@ void Core::Impl::UpdateState() {
     CLUSTER_INVARIANT(now <= lease.until_ms());
   }
   state_ok = !state_ok;
+  // The others may have marked it as failed, and a replica may still wait for its election.
+  if (state_ok && ServesSlots(me())) BroadcastPong(epoch_at_restart ? PongTo::kEverybody : PongTo::kSiblings);
   epoch_at_restart.reset();
   if (std::exchange(released_before_restart, false)) WantSave();
   map_changed = true;

@@ -19,6 +19,7 @@
 #include "cluster/bus/keyring.h"
 #include "cluster/bus/message.h"
 #include "cluster/copies/own_copy.h"
+#include "cluster/copies/primary_wait.h"
 #include "cluster/core.h"
 #include "cluster/failover/disk_failover.h"
 #include "cluster/failover/election.h"
@@ -63,14 +64,15 @@ struct Core::Impl : ClusterView {
   ClusterState cluster_state{*this, lease};
   Electorate electorate{*this, lease, grantor, rng};
   OwnCopy copy{*this};
+  PrimaryWait primary_wait{*this};
   SlotMigrations migrations{*this, lease};
   RecentImports recent_imports{*this, lease};
   EpochCollision collision{*this, lease};
   LateSlots late_slots{*this, lease, migrations};
   InSync in_sync{*this, lease, migrations, rng};
   ManualFailover manual{*this, in_sync};
-  Election election{*this, copy, in_sync, manual, rng};
-  Voter voter{*this, lease, copy, in_sync, election, rng};
+  Election election{*this, copy, primary_wait, in_sync, manual, rng};
+  Voter voter{*this, lease, copy, primary_wait, in_sync, election, rng};
   cluster::HandOver hand_over{*this, in_sync, voter, manual};
   RestartHandOver restart_hand_over{*this, lease, in_sync};
   RoleReturn role_return{*this, manual};
@@ -295,6 +297,7 @@ struct Core::Impl : ClusterView {
   void RefuseOtherHashPrefixes(const Received& r);
   void MoveTo(NodeView* node, Endpoint to);
   Endpoint EndpointFrom(const Received& r) const;
+  void FailIfPromotionIsForgotten(const Received& r);
   void LearnRole(Received& r);
 
   // ---- addresses.cc

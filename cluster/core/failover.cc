@@ -128,15 +128,17 @@ Error Core::HandOver(Millis now, Millis limit_ms, std::vector<ReplicaProgress> o
 void Core::CancelHandOver(Millis now, Effects& effects) {
   Impl::Turn turn(*impl_, now, effects);
   impl_->Apply(impl_->hand_over.Cancel());
+  impl_->primary_wait.CancelStop();
   if (std::exchange(impl_->stopping_since_ms, 0) == 0) return;
   impl_->lease.EndTerm();
   impl_->UpdateState();
   impl_->BroadcastPong(Impl::PongTo::kEverybody);
 }
 
-void Core::BeginStop(Millis now, Effects& effects) {
+void Core::BeginStop(Millis now, bool keeps_writes, Effects& effects) {
   Impl& d = *impl_;
   Impl::Turn turn(d, now, effects);
+  if (keeps_writes) d.Apply(d.primary_wait.BeginStop());
   if (!d.voters().listed() || d.options.in_group() || d.stopping_since_ms != 0) return;
   d.stopping_since_ms = now;
   d.election.Cancel();
@@ -146,7 +148,7 @@ void Core::BeginStop(Millis now, Effects& effects) {
 
 bool Core::stopping() const { return impl_->stopping_since_ms != 0; }
 
-bool Core::MayExit() const { return cluster::MayExit(*impl_); }
+bool Core::MayExit() const { return cluster::MayExit(*impl_) && impl_->primary_wait.MayExit(); }
 
 // The successor gives no votes before it has this message, so the next primary that leaves might find no majority. The
 // message shows a primary without slots, because the successor too is to see this node as a primary that has failed.
@@ -233,7 +235,9 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
     return false;
   }
   if (const NodeView* replica = restart_hand_over.PendingReplica(restarted_ms)) {
-    Apply({decide::Ping{replica}});
+    for (const NodeView* node : nodes.all())
+      if (node == replica || (node != &me() && Votes(*node) && now - node->answered_ms > kNewsAfterMinorityMs))
+        Apply({decide::Ping{node}});
     return false;
   }
   const bool lacks_data = options.in_group() && (restart->blank() || replication.leftover);
@@ -242,8 +246,13 @@ bool Core::Impl::CheckRestart(bool about_to_serve) {
     return false;
   }
   // The answers of replicas that cannot take over still decide whether the histories part.
-  const bool all_answered = comparison.all_answered && !MayHaveUnlistedReplica(*this);
-  if (!about_to_serve && (!all_answered || comparison.histories_part)) return false;
+  // The voters' answers name the replicas that an old nodes.conf lacks.
+  const bool awaits_voters = !lease.MajorityAnswers() && now - restarted_ms <= options.node_timeout_ms;
+  const bool all_answered = comparison.all_answered && !MayHaveUnlistedReplica(*this) && !awaits_voters;
+  // With synchronous replication the terms decide, not the epochs.
+  const bool needs_epoch = restart_hand_over.MayHaveWonUnseen(restarted_ms) && !in_sync.state().on;
+  if (!about_to_serve && (!all_answered || comparison.histories_part || needs_epoch)) return false;
+  if (needs_epoch && BumpConfigEpoch()) BroadcastPong(PongTo::kEverybody);
   if (comparison.histories_part) Emit(SkipOffsets{kOffsetsSkipped});
   restart.reset();
   return true;

@@ -60,6 +60,7 @@ void Core::Impl::OnTick() {
   if (IsReplica(me()) && now > lease.until_ms()) lease.set_minority_ms(now);
 
   Apply(manual.OnTick());
+  Apply(primary_wait.OnTick(in_sync.state().on));
   CheckDisk();
   if (IsReplica(me())) {
     LeaveSubReplication();
@@ -315,7 +316,9 @@ void Core::Impl::ClearFailureIfAllowed(NodeView* node) {
     why = "it is a replica";
   else if (node->slot_count == 0)
     why = "it is a primary without slots";
-  else if (now - node->fail_since_ms > options.node_timeout_ms * kFailUndoTimeouts)
+  else if (node->serves)  // a later election would lose the writes that it takes
+    why = "it serves its slots";
+  else if (now - node->fail_since_ms > options.node_timeout_ms * kFailUndoTimeouts && !primary_wait.StaysFailed(*node))
     why = "nobody took over its slots";
   if (!why) return;
   node->flags &= ~kFail;

@@ -27,6 +27,7 @@ Message Core::Impl::MakeMessage(MessageType type) {
   h.current_epoch = current_epoch;
   h.config_epoch = speaker.config_epoch;
   h.copy = copy.Current();
+  h.settled = primary_wait.Report();
   // Other servers rank replicas by this alone, and an offset from another shard's history must not count there.
   h.offset = h.copy.state == CopyState::kForeign ? 0 : replication.offset;
   h.slots = speaker.slots;
@@ -149,6 +150,7 @@ void Core::Impl::SendPing(LinkId link_id, MessageType type, const std::vector<co
     if (peer->abilities != 0 && peer->shard_id == me().shard_id) x.failover = options.failover;
     if (peer->abilities != 0) x.placement = me().placement;
     if (peer->abilities != 0) x.guests = GuestsToReport();
+    x.failed_primary = primary_wait.NewsFor(*peer);
     if (options.in_group()) x.member = me().member;
     if ((peer->abilities & kSharesSettings) != 0) x.settings = me().settings;
   }
@@ -312,6 +314,7 @@ void Core::Impl::LearnExtensions(const Extensions& extensions, NodeView* sender)
     SetShard(sender, *extensions.shard_id);
   }
   LearnGuests(extensions);
+  if (extensions.failed_primary) primary_wait.OnNews(*extensions.failed_primary);
   for (const Extensions::Forgotten& f : extensions.forgotten) {
     // The rest of its time is sent in whole seconds, rounded up.
     const Millis until_ms = now + static_cast<Millis>(std::min<uint64_t>(f.ttl_s, 86400)) * 1000;

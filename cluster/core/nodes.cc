@@ -138,15 +138,18 @@ void Core::Impl::BecomeReplicaOf(NodeView* primary) {
     copy.OnNewShard();
   }
   const bool has_not_served = epoch_at_restart.has_value();
-  role_return.OnNewPrimary(*primary, IsPrimary(me()) && has_not_served && restart_hand_over.HasAsked(*primary));
-  if (IsPrimary(me())) {
+  const bool was_primary = IsPrimary(me());
+  const bool offered_files = was_primary && has_not_served && restart_hand_over.HasAsked(*primary);
+  role_return.OnNewPrimary(*primary, offered_files);
+  if (was_primary) {
     me().flags = static_cast<uint16_t>((me().flags & ~(kPrimary | kMigrateTo)) | kReplica);
     UnassignSlotsOf(&me());
     // With synchronous replication, this copy may have to take over again before it has its successor's marks.
     if (!in_sync.state().on) CloseOpenSlots();
   }
   const bool handed_over = manual.replica() == primary && manual.offset_is_final();
-  if (me().primary != primary->id) copy.OnNewPrimary(*primary, handed_over);
+  const OwnCopy::FormerRole former = {was_primary, handed_over, offered_files};
+  if (me().primary != primary->id) copy.OnNewPrimary(*primary, former);
   voter.OnDemoted();
   SetPrimary(&me(), primary);
   SetShard(&me(), primary->shard_id);

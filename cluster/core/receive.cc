@@ -141,6 +141,8 @@ void Core::Impl::LearnHeader(Received& r) {
   }
   sender->offset = h.offset;
   sender->copy = h.copy;
+  if (h.settled) sender->settled = h.settled;
+  sender->serves = h.cluster_ok && h.copy.state == CopyState::kCurrent && h.primary.empty() && !h.lacks_majority;
   sender->link_up = h.link_up;
   sender->voters_version = h.voters_version;
   sender->lacks_majority = h.lacks_majority;
@@ -289,9 +291,13 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
     // Who tells of nobody knows nobody.
     const bool alone = body.entries.empty() && (r.sender || h.type == MessageType::kMeet);
     const bool needs_all = alone || (!r.known && r.link->is_guests);
-    SendPing(
-        r.link_id, MessageType::kPong,
-        needs_all ? std::vector<const NodeView*>(nodes.all().begin(), nodes.all().end()) : std::vector<const NodeView*>());
+    // A restarted primary must compare itself with all its replicas, also those that its nodes.conf does not list.
+    const bool restarts = h.copy.state == CopyState::kStarting || h.copy.state == CopyState::kRestored;
+    std::vector<const NodeView*> about;
+    if (needs_all || (restarts && r.sender))
+      for (const NodeView* node : nodes.all())
+        if (needs_all || node->primary == h.sender) about.push_back(node);
+    SendPing(r.link_id, MessageType::kPong, about);
   }
   if (r.known && !r.sender && r.link->inbound) return;  // somebody who says to be it
   if (!CompleteHandshake(r)) return;
@@ -328,6 +334,9 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   }
 
   LearnRole(r);
+  // It announces that it serves again. This node's last ping has been answered, so the paths work both ways.
+  if (Failed(*r.sender) && r.sender->serves && r.sender->outbound_connected && r.sender->ping_sent_ms == 0)
+    ClearFailureIfAllowed(r.sender);
   NodeView* claimant = IsPrimary(*r.sender) ? r.sender : nodes.PrimaryOf(*r.sender);
   recent_imports.OnSlotsReported(*r.sender, h.slots);
   in_sync.transfers().OnSlotsReported(*r.sender, h.slots);
@@ -344,6 +353,18 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   LeaveSubReplication();
 }
 
+// A primary has sent the role that it had before its promotion. On a link of that time, the message is only late.
+// On a later link, the node has started from an old volume, and will not serve its slots.
+void Core::Impl::FailIfPromotionIsForgotten(const Received& r) {
+  NodeView* sender = r.sender;
+  const bool is_later_link = !r.link->inbound && r.link->created_ms > sender->promoted_ms;
+  if (!is_later_link || Failed(*sender)) return;
+  Say(Severity::kWarning, "Marking node {} as failing: it has an old nodes.conf, in which it is a replica",
+      NodeName(*sender));
+  BecomeFailed(sender);
+  DeclareFailed(*sender);
+}
+
 void Core::Impl::LearnRole(Received& r) {
   NodeView* sender = r.sender;
   const Header& h = r.header;
@@ -357,11 +378,13 @@ void Core::Impl::LearnRole(Received& r) {
   }
   NodeView* primary = nodes.Find(h.primary);
   if (primary == sender) return;
+  const bool predates_promotion = ServesSlots(*sender) && h.config_epoch < sender->config_epoch && primary != nullptr &&
+                                  primary->slot_count == 0 && primary->shard_id == sender->shard_id;
+  // With synchronous replication, a successor may have the smaller epoch.
+  if (predates_promotion && !in_sync.state().on) return FailIfPromotionIsForgotten(r);
   // Each peer has two links, so a message from before its promotion can arrive after its claim. Ignore the old role.
-  if (now - sender->promoted_ms <= options.node_timeout_ms && ServesSlots(*sender) &&
-      h.config_epoch < sender->config_epoch && h.current_epoch <= sender->config_epoch && primary != nullptr &&
-      primary->slot_count == 0 && primary->shard_id == sender->shard_id)
-    return;
+  const bool may_be_late = now - sender->promoted_ms <= options.node_timeout_ms;
+  if (predates_promotion && may_be_late && h.current_epoch <= sender->config_epoch) return;
   if (IsPrimary(*sender)) {
     Say(Severity::kNotice, "Node {} is now a replica of {}", NodeName(*sender), h.primary.view());
     // A failover inside the shard: what the old primary held and now claims for the new one goes over at once, so

@@ -41,10 +41,14 @@ int Election::Rank() const {
       std::ranges::count_if(view_.nodes.all(), [this](const NodeView* node) { return IsBetterSibling(*node); }));
 }
 
-// The time that it took to notice the failure does not count.
+std::optional<Millis> Election::EqualSinceMs(const NodeView& primary) const {
+  return copy_.StillEqualTo(primary, primary_wait_.SettledOffsetOf(primary));
+}
+
+// The time that it took to notice the failure does not count, and neither does the wait for the primary.
 Millis Election::DataAgeMs(const NodeView& primary) const {
-  const Millis equal_at_ms = copy_.EqualShortlyBeforeFailureOf(primary).value_or(0);
-  const Millis age = view_.now - std::max(view_.replication.primary_last_io_ms, equal_at_ms);
+  const Millis equal_at_ms = EqualSinceMs(primary).value_or(0);
+  const Millis age = view_.now - primary_wait_.WaitedMs() - std::max(view_.replication.primary_last_io_ms, equal_at_ms);
   return age > view_.options.node_timeout_ms ? age - view_.options.node_timeout_ms : age;
 }
 
@@ -67,7 +71,7 @@ Election::Obstacle Election::ReasonNotToStand(const NodeView& primary) const {
   const bool restarted_empty = copy_.state() == CopyState::kRestored && replication.data_offset == 0 && may_have_data;
   const Millis age_max =
       options.repl_ping_replica_period_ms + options.node_timeout_ms * options.replica_validity_factor;
-  const bool is_behind = copy_.state() == CopyState::kBehind && !copy_.EqualShortlyBeforeFailureOf(primary);
+  const bool is_behind = copy_.state() == CopyState::kBehind && !EqualSinceMs(primary);
   Obstacle flaw = Obstacle::kNone;
   if (membership == Membership::kRestarted) {
     flaw = Obstacle::kNotInSync;
@@ -77,6 +81,8 @@ Election::Obstacle Election::ReasonNotToStand(const NodeView& primary) const {
     flaw = Obstacle::kDataAge;
   } else if (replication.disk_fails) {
     flaw = Obstacle::kDiskFails;
+  } else if (primary_wait_.is_waiting() && !primary.volume_lost) {
+    flaw = Obstacle::kLacksWrites;
   }
   if (flaw == Obstacle::kNone || !primary.volume_lost) return flaw;
   const bool sibling_missing = std::ranges::any_of(view_.nodes.all(), [&](const NodeView* node) {
@@ -111,6 +117,8 @@ Note Election::Describe(Obstacle obstacle) const {
       return refuse("this node never caught up with its primary, or has stopped following it");
     case Obstacle::kDiskFails:
       return refuse("this node cannot write to its disk", ", and refuse writes until the disk works");
+    case Obstacle::kLacksWrites:
+      return refuse("this node lacks writes of its primary, and waits a while for that node's return");
     case Obstacle::kBetterCopy:
       return Warning(
           "Not standing for election: another replica may have a better copy. If that replica is gone for good, remove "
@@ -259,8 +267,10 @@ Decisions Election::Advance() {
     Cancel();
     return Report(Obstacle::kLoading);
   }
-  if (const Obstacle obstacle = manual ? Obstacle::kNone : ReasonNotToStand(*primary); obstacle != Obstacle::kNone)
+  if (const Obstacle obstacle = manual ? Obstacle::kNone : ReasonNotToStand(*primary); obstacle != Obstacle::kNone) {
+    if (obstacle == Obstacle::kLacksWrites) Cancel();  // or the next attempt would not begin when the wait ends
     return Report(obstacle);
+  }
 
   if (AwaitsSlowDisk()) attempt_.at_ms = attempt_.requested_ms = view_.now;
   // The pause after an attempt gives the siblings a chance, but a restarted primary has chosen this replica.

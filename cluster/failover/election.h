@@ -16,6 +16,7 @@
 #include <set>
 
 #include "cluster/copies/own_copy.h"
+#include "cluster/copies/primary_wait.h"
 #include "cluster/failover/manual_failover.h"
 #include "cluster/failover/rivals.h"
 #include "cluster/membership/decisions.h"
@@ -26,9 +27,9 @@ namespace tessera::cluster {
 
 class Election {
  public:
-  Election(const ClusterView& view, const OwnCopy& copy, const InSync& in_sync, const ManualFailover& manual,
-           std::mt19937_64& random)
-      : view_(view), copy_(copy), in_sync_(in_sync), manual_(manual), random_(random) {}
+  Election(const ClusterView& view, const OwnCopy& copy, const PrimaryWait& primary_wait, const InSync& in_sync,
+           const ManualFailover& manual, std::mt19937_64& random)
+      : view_(view), copy_(copy), primary_wait_(primary_wait), in_sync_(in_sync), manual_(manual), random_(random) {}
 
   // Takes the next step: schedules an election, requests the votes, or takes over.
   Decisions Advance();
@@ -62,6 +63,7 @@ class Election {
     kDataAge,
     kBehind,
     kDiskFails,
+    kLacksWrites,
     kBetterCopy,
     kLongerCopy,
     kNotInSync,
@@ -104,6 +106,7 @@ class Election {
   bool IsBetterSibling(const NodeView& node) const;
   int Rank() const;
   bool SiblingsHaveReported() const;
+  std::optional<Millis> EqualSinceMs(const NodeView& primary) const;
   Millis DataAgeMs(const NodeView& primary) const;
   Millis TimeoutMs() const;
   bool Elects(const std::set<NodeId>& votes) const;
@@ -119,6 +122,7 @@ class Election {
 
   const ClusterView& view_;
   const OwnCopy& copy_;
+  const PrimaryWait& primary_wait_;
   const InSync& in_sync_;
   const ManualFailover& manual_;
   std::mt19937_64& random_;

@@ -81,10 +81,17 @@ Decisions RestartHandOver::Advance(bool may_be_clone) {
   return out;
 }
 
-const NodeView* RestartHandOver::PendingReplica(Millis loaded_ms) const {
+bool RestartHandOver::MayHaveWonUnseen(Millis loaded_ms) const {
   const NodeView* replica = view_.nodes.Find(asked_);
-  if (replica == nullptr || replica->answered_ms > loaded_ms) return nullptr;
-  const bool has_given_up = view_.now - asked_ms_ > kManualFailoverTimeoutMs + kNewsAfterMinorityMs;
+  return replica != nullptr && replica->answered_ms <= loaded_ms;
+}
+
+const NodeView* RestartHandOver::PendingReplica(Millis loaded_ms) const {
+  if (!MayHaveWonUnseen(loaded_ms)) return nullptr;
+  const NodeView* replica = view_.nodes.Find(asked_);
+  // A majority's later answers have the epoch of its election, and bring the news of a win that it has announced.
+  const Millis end_ms = asked_ms_ + kManualFailoverTimeoutMs;
+  const bool has_given_up = view_.now > end_ms + kNewsAfterMinorityMs && lease_.MajorityAnsweredSince(end_ms);
   return has_given_up && !IsSaving(view_, *replica) ? nullptr : replica;
 }
 

@@ -10,7 +10,9 @@
 // No timeout has to pass, because the new process shows that the old one has ended. A clone shows no such thing. So a
 // process that may be a clone first waits until the original's lease has ended.
 //
-// If no replica takes over, the primary compares itself after the load, as described in copies/restart.h.
+// If no replica takes over, the primary compares itself after the load, as described in copies/restart.h. If the
+// replica stays silent, the primary resumes with a new config epoch, which outranks a win that the replica has only
+// saved.
 #pragma once
 
 #include <optional>
@@ -32,6 +34,8 @@ class RestartHandOver {
   bool HasAsked(const NodeView& replica) const { return replica.id == asked_; }
   // After the load: the replica that was asked, for as long as it may still win. It would discard all later writes.
   const NodeView* PendingReplica(Millis loaded_ms) const;
+  // That replica has not answered since the load, so it may have saved a win that no other node knows of.
+  bool MayHaveWonUnseen(Millis loaded_ms) const;
 
  private:
   bool MayTakeOver(const NodeView& node) const;

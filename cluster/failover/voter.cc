@@ -36,6 +36,13 @@ bool Voter::HasVotedForOwnReplica(const NodeId& replica, Millis since_ms) const 
   return vote.candidate == replica && vote.at_ms >= since_ms;
 }
 
+bool Voter::AwaitsPrimaryOf(const NodeView& candidate, const Header& request) const {
+  const NodeView* primary = view_.nodes.PrimaryOf(candidate);
+  const bool is_asynchronous = in_sync_.MembershipOf(candidate) == InSync::Membership::kNotNeeded;
+  return primary != nullptr && Failed(*primary) && !request.force_ack && is_asynchronous &&
+         primary_wait_.MustWait(*primary, request);
+}
+
 std::string Voter::ObjectionTo(const NodeView& candidate, const Header& request) const {
   const NodeView* primary = view_.nodes.PrimaryOf(candidate);
   if (IsPrimary(candidate)) return "it is a primary itself";
@@ -94,6 +101,8 @@ Decisions Voter::OnRequest(const NodeView& candidate, const Header& request) {
                                  epoch + skipped))};
     }
   }
+  if (AwaitsPrimaryOf(candidate, request))
+    return {decide::Pong{&candidate}, denial("it lacks writes of its primary, which may still return")};
   if (const std::string objection = ObjectionTo(candidate, request); !objection.empty()) return {denial(objection)};
   votes_[candidate.primary] = {candidate.id, view_.now};
   last_vote_epoch_ = epoch;

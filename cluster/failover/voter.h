@@ -21,9 +21,15 @@ namespace tessera::cluster {
 
 class Voter {
  public:
-  Voter(const ClusterView& view, const Lease& lease, const OwnCopy& copy, const InSync& in_sync,
-        const Election& election, std::mt19937_64& random)
-      : view_(view), lease_(lease), copy_(copy), in_sync_(in_sync), election_(election), random_(random) {}
+  Voter(const ClusterView& view, const Lease& lease, const OwnCopy& copy, const PrimaryWait& primary_wait,
+        const InSync& in_sync, const Election& election, std::mt19937_64& random)
+      : view_(view),
+        lease_(lease),
+        copy_(copy),
+        primary_wait_(primary_wait),
+        in_sync_(in_sync),
+        election_(election),
+        random_(random) {}
 
   // The core has already taken the current epoch from `request`.
   Decisions OnRequest(const NodeView& candidate, const Header& request);
@@ -53,6 +59,7 @@ class Voter {
     Millis at_ms = 0;
   };
 
+  bool AwaitsPrimaryOf(const NodeView& candidate, const Header& request) const;
   Vote LastVoteToReplace(const NodeView& primary) const;
   // Empty if nothing speaks against the candidate.
   std::string ObjectionTo(const NodeView& candidate, const Header& request) const;
@@ -60,6 +67,7 @@ class Voter {
   const ClusterView& view_;
   const Lease& lease_;
   const OwnCopy& copy_;
+  const PrimaryWait& primary_wait_;
   const InSync& in_sync_;
   const Election& election_;
   std::mt19937_64& random_;

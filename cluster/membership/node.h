@@ -47,7 +47,9 @@ struct NodeView {
   Epoch config_epoch = 0;
   ReplicationOffset offset = 0;
   Copy copy;
-  bool link_up = false;  // see Header
+  std::optional<SettledWrites> settled;  // as last reported, so it outlasts the node's restart
+  bool serves = false;                   // by its last message, this Tessera primary accepts clients
+  bool link_up = false;                  // see Header
   uint64_t voters_version = 0;
   bool votes_again = false;                 // see VotesAgain()
   bool claims_slots = false;                // in its last message, whether or not it owns them in this table

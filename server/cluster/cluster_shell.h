@@ -78,7 +78,7 @@ class ClusterShell {
   // one did. Empty = under way, otherwise why not.
   Error HandOver(int64_t limit_ms, std::function<void(bool handed_over)> ended);
   void CancelHandOver();
-  void BeginStop();  // see Core::BeginStop
+  void BeginStop(bool keeps_writes);  // see Core::BeginStop
 
   // Deletes the keys of a slot in all databases; returns how many. Replicas and logs hear of each, as they know no
   // slots.

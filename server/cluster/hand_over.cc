@@ -44,9 +44,10 @@ void ClusterShell::CancelHandOver() {
   });
 }
 
-void ClusterShell::BeginStop() {
-  Run([](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
-    core.BeginStop(now_ms, effects);
+void ClusterShell::BeginStop(bool keeps_writes) {
+  TellReplicationStatus();
+  Run([keeps_writes](cluster::Core& core, int64_t now_ms, cluster::Effects& effects) {
+    core.BeginStop(now_ms, keeps_writes, effects);
     return 0;
   });
 }

@@ -25,6 +25,7 @@ cluster::Options ClusterShell::CoreOptions() const {
                      .min = static_cast<int>(config.min_sync_replicas)};
   options.ping_interval_ms = config.cluster_ping_interval;
   options.has_databases = config.databases > 1;
+  options.is_cache = config::EvictsAnyKey(config.maxmemory_policy) || (!config.appendonly && config.save.empty());
   options.replica_validity_factor = static_cast<int>(config.cluster_replica_validity_factor);
   options.migration_barrier = static_cast<int>(config.cluster_migration_barrier);
   options.min_replicas_to_write = static_cast<int>(config.min_replicas_to_write);

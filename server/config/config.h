@@ -43,6 +43,9 @@ constexpr bool EvictsOnlyVolatile(MaxmemoryPolicy policy) {
   using enum MaxmemoryPolicy;
   return policy <= kVolatileTtl || policy == kVolatileLrm || policy == kVolatileAdaptive;
 }
+constexpr bool EvictsAnyKey(MaxmemoryPolicy policy) {
+  return policy != MaxmemoryPolicy::kNoEviction && !EvictsOnlyVolatile(policy);
+}
 // Who may use a guarded feature.
 enum class Allowed : uint8_t { kNo, kYes, kLocal };
 enum class ClusterVoters : uint8_t { kAuto, kPrimaries, kAll };

@@ -277,11 +277,8 @@ uint64_t CrashLog::Room() const { return volume_.free_bytes - std::min(volume_.f
 // ---- the state
 
 std::string_view CrashLog::ReasonForOff() const {
-  using config::MaxmemoryPolicy;
-  const MaxmemoryPolicy policy = config_.maxmemory_policy;
   if (config_.states_persistence && !(is_attached_ && awaits_aof_)) return "appendonly or save is set";
-  if (policy != MaxmemoryPolicy::kNoEviction && !config::EvictsOnlyVolatile(policy))
-    return "maxmemory-policy makes this server a cache";
+  if (config::EvictsAnyKey(config_.maxmemory_policy)) return "maxmemory-policy makes this server a cache";
   if (!config_.preload_file.empty()) return "preload-file is set";
   if (is_in_memory_) return "dir is in memory";
   return {};

@@ -204,7 +204,7 @@ bool Lifecycle::StartLeaving() {
   if (services_.bus == nullptr || stage_ == Stage::kLeaving || options_.now || services_.config.shutdown_timeout == 0 ||
       services_.durability.loading())
     return false;
-  services_.bus->BeginStop();
+  services_.bus->BeginStop(services_.config.appendonly || options_.save != ShutdownOptions::Save::kNoSave);
   if (services_.bus->core().MayExit()) return false;
   stage_ = Stage::kLeaving;
   // This node has given up its lease.

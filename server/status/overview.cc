@@ -137,6 +137,12 @@ class Assessment {
     // Without a bus, a failed request is all the evidence there is.
     shard.served = !IsDown(*primary) && !(survey_.kind == Survey::Kind::kServer && IsUnreachable(*primary));
     if (!shard.served) Alert(fmt::format("{} is down: its primary {} does not respond", subject, NameOf(*primary)));
+    const auto may_take_over = [](const Member* other) { return other->role == Role::kReplica && !IsDown(*other); };
+    if (!shard.served && survey_.kind == Survey::Kind::kCluster && std::ranges::any_of(others, may_take_over))
+      Warn(
+          fmt::format("{} may wait for its primary. CLUSTER FAILOVER FORCE on a replica ends that, and loses the "
+                      "writes that it lacks",
+                      subject));
     if (primary->report.refuses_writes)
       Alert(subject + " refuses writes: its primary lacks a majority or in-sync replicas");
     std::set<std::string> zones = {primary->report.zone};

@@ -304,10 +304,15 @@ TEST(ConfigUpdate, IgnoresTheRoleInAMessageFromBeforeAPromotion) {
     ASSERT_NE(b.core->OwnerOf(0), nullptr);
     EXPECT_EQ(b.core->OwnerOf(0)->id, Id('d'));
     EXPECT_TRUE(b.View('d').is(kPrimary));
+    EXPECT_FALSE(b.View('d').is(kFail));
 
-    b.now += b.node_timeout_ms + 1;  // the node has gone back to an older nodes.conf
+    // The node restarts with an older nodes.conf.
+    b.core->Handle(b.now, LinkClosed{b.View('d').outbound});
+    b.core->Handle(++b.now, Tick{});
+    b.core->Handle(b.now, LinkOpened{b.View('d').outbound});
     b.Reply(as_replica);
-    EXPECT_TRUE(b.View('d').is(kReplica));
+    EXPECT_EQ(b.core->OwnerOf(0), &b.View('d'));
+    EXPECT_TRUE(b.View('d').is(kFail));
   }
 }
 

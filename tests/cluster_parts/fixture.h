@@ -99,11 +99,12 @@ class PartsTest : public testing::Test {
   Lease lease{view, grantor, 1};
   Electorate electorate{view, lease, grantor, random};
   OwnCopy copy{view};
+  PrimaryWait primary_wait{view};
   SlotMigrations migrations{view, lease};
   InSync in_sync{view, lease, migrations, random};
   ManualFailover manual{view, in_sync};
-  Election election{view, copy, in_sync, manual, random};
-  Voter voter{view, lease, copy, in_sync, election, random};
+  Election election{view, copy, primary_wait, in_sync, manual, random};
+  Voter voter{view, lease, copy, primary_wait, in_sync, election, random};
 };
 
 }  // namespace tessera::cluster

@@ -47,7 +47,7 @@ TEST_F(MembershipPart, TheKeyringKeepsTheOldSecretOverASoftResetAndARestart) {
 TEST_F(MembershipPart, AResumedReplicaHasCaughtUpAtItsPrimarysOffset) {
   AddReplica('a', 'b');
   AddPrimary('b', 0);
-  copy.OnNewPrimary(NodeView(), /*handed_over=*/false);
+  copy.OnNewPrimary(NodeView(), {});
   EXPECT_TRUE(Decides<decide::Ping>(copy.RequestPrimaryOffset()));
   copy.OnPrimaryOffset(view.now, 100);
   for (const ReplicationOffset offset : {99, 100}) {

@@ -94,7 +94,7 @@ TEST_F(Availability, APrimaryServesAfterItsStopIsCancelled) {
   const std::vector<int> primaries = Form({}).Primaries();
   Fleet& fleet = replay_->fleet();
   fleet.Operate(primaries[0],
-                [&](cluster::Core& core, cluster::Effects& effects) { core.BeginStop(fleet.now(), effects); });
+                [&](cluster::Core& core, cluster::Effects& effects) { core.BeginStop(fleet.now(), true, effects); });
   fleet.Run(100);
   fleet.Operate(primaries[0],
                 [&](cluster::Core& core, cluster::Effects& effects) { core.CancelHandOver(fleet.now(), effects); });

@@ -8,6 +8,8 @@
 namespace tessera::sim {
 namespace {
 
+// Ticks, and the delay of the primary's last messages.
+constexpr Millis kPromptLossMs = 2000, kPromptLossSlackMs = 700;
 using cluster::NodeView;
 
 // Beyond its node timeout: a tick, messages under way, a busy loop.
@@ -139,6 +141,7 @@ History::Claims History::ClaimsOf(int node) const {
 }
 
 void History::Started(int node) {
+  started_ms_[node] = world_.now();
   Claims& was = before(node);
   was = ClaimsOf(node);
   was.restarts = true;  // the core notes that only in its first step, which may also end the start
@@ -220,7 +223,9 @@ bool History::IsForgotten(int node, int successor) const {
 }
 
 bool History::IsUntold(const Reign& reign) const {
-  if (reign.how != How::kOperator && reign.how != How::kTakeover) return false;
+  const auto is_of_reign = [&reign](const Write& w) { return w.node == reign.node && w.at >= reign.since_ms; };
+  const bool is_ordered = reign.how == How::kOperator || reign.how == How::kTakeover;
+  if (!is_ordered && std::ranges::any_of(writes_, is_of_reign)) return false;
   const NodeId& id = before_[static_cast<size_t>(reign.node)].id;  // it may be dead
   for (int other = 0; other < world_.size(); ++other) {
     if (other == reign.node || !world_.IsAlive(other)) continue;
@@ -290,6 +295,33 @@ void History::Promoted(int node, const Claims& was, const Claims& is, How how) {
   }
   if (how == How::kElection && was.manual && s.asked == cluster::FailoverMode::kPlain)
     CheckPlannedFailover(node, was, is);
+  const cluster::Options& options = world_.config().options;
+  if (how == How::kElection && !was.manual && options.in_sync.target == 0 && !options.is_cache)
+    CheckPromptFailover(node, was, is);
+}
+
+void History::CheckPromptFailover(int node, const Claims& was, const Claims& is) {
+  // It may be dead. No node has its ID if it has lost its volume.
+  const auto old = static_cast<int>(std::ranges::find(before_, was.followed, &Claims::id) - before_.begin());
+  std::optional<Millis> first_ms, last_ms;  // of the writes that only the old primary has
+  for (int i = 0; i < static_cast<int>(world_.tracked_slots().size()); ++i) {
+    const Reign& reign = reigns_[i];
+    if (!(is.slots >> i & 1) || reign.node != old) continue;
+    for (const Write& w : writes_) {
+      const bool is_of_reign = w.slot == world_.tracked_slots()[static_cast<size_t>(i)] && w.node == old &&
+                               w.at >= reign.since_ms && w.excuse == nullptr;
+      if (!is_of_reign || Holds(node, w) || !Holds(old, w)) continue;
+      first_ms = std::min(w.at, first_ms.value_or(w.at));
+      last_ms = std::max(w.at, last_ms.value_or(w.at));
+    }
+  }
+  if (!first_ms || *last_ms - *first_ms <= kPromptLossMs + kPromptLossSlackMs) return;
+  world_.Count("elections that lost more than two seconds of writes");
+  const bool has_waited = world_.now() - *first_ms >= 2 * world_.config().options.node_timeout_ms;
+  const auto has_restarted = [&](const auto& start) { return start.first != old && start.second >= *first_ms; };
+  if (!has_waited && std::ranges::none_of(started_ms_, has_restarted))
+    world_.Violate(fmt::format("n{} is elected without a wait, and lacks the writes of n{} from {} to {} ms", node, old,
+                               *first_ms, *last_ms));
 }
 
 // As long as the old primary holds its clients back for it. Should it fail before the replica has everything, the

@@ -8,6 +8,8 @@
 //   return      Ownership changes only in favour of a greater config epoch, and a primary that was replaced gets
 //               such an epoch by an election or an operator, never by the settling of an epoch collision.
 //   planned     A replica that takes over by a plain CLUSTER FAILOVER holds every write of the primary it replaces.
+//   prompt      A replica that lacks more than two seconds of writes is elected only after two node timeouts, unless a
+//               node has restarted and has forgotten the wait.
 #pragma once
 
 #include <cstdint>
@@ -81,13 +83,14 @@ class History {
   void Claim(int node, const Claims& was, const Claims& is, How how);
   void Promoted(int node, const Claims& was, const Claims& is, How how);
   void CheckPlannedFailover(int node, const Claims& was, const Claims& is);
+  void CheckPromptFailover(int node, const Claims& was, const Claims& is);
   void CheckLosses(int node, const Claims& was, const Claims& is);
   void FindReign(int tracked);
   void CheckDeposed(int node, int tracked);
   bool MajorityKnows(int node, int tracked) const;
   // Whom it would take a slot from does not know it, nor does any other node that runs.
   bool IsForgotten(int node, int successor) const;
-  // It began without votes, by an operator's order, and no other node that runs has heard of it.
+  // No other node that runs has heard of it, and it began by an operator's order or has taken no write.
   bool IsUntold(const Reign& reign) const;
   bool Holds(int node, const Write& write) const;
   bool AllReplicasIn(int node, const std::set<int>& by) const;
@@ -101,6 +104,7 @@ class History {
   std::map<int, Reign> reigns_;                         // by tracked slot
   std::map<int, cluster::Millis> moving_until_ms_;      // by tracked slot; by a reshard or a TAKEOVER
   std::map<int, cluster::Millis> resharding_until_ms_;  // by a reshard only
+  std::map<int, cluster::Millis> started_ms_;           // by node
   std::map<int, Deposed> deposed_;                      // by node
 };
 

@@ -17,7 +17,8 @@ inline constexpr Millis kTimeout = 1000;
 class Scenario : public ::testing::Test {
  protected:
   // Nodes 0, 1, 2 are the primaries, 3, 4, 5 their replicas.
-  World& Cluster(int primaries = 3, int replicas = 3, int spares = 0, bool seeds = false, int validity_factor = 10) {
+  World& Cluster(int primaries = 3, int replicas = 3, int spares = 0, bool seeds = false, int validity_factor = 10,
+                 Millis timeout_ms = kTimeout) {
     WorldConfig c;
     c.options.has_seeds = seeds;
     c.options.replica_validity_factor = validity_factor;
@@ -25,7 +26,7 @@ class Scenario : public ::testing::Test {
     c.primaries = primaries;
     c.replicas = replicas;
     c.spares = spares;
-    c.options.node_timeout_ms = kTimeout;
+    c.options.node_timeout_ms = timeout_ms;
     c.options.repl_ping_replica_period_ms = 1000;
     world_ = std::make_unique<World>(c);
     world_->CreateCluster();

@@ -67,7 +67,7 @@ void World::Stop(int node) {
 void World::GoOnStopping(int node, uint32_t life, Millis deadline_ms, bool has_begun) {
   const auto runs = [&] { return IsAlive(node) && servers_[node].life == life; };
   if (runs() && !has_begun && core(node).hand_over() != cluster::HandOverState::kUnderWay) {
-    Admin(node, [](Core& c, Millis at, Effects& e) { return c.BeginStop(at, e), std::string(); });
+    Admin(node, [](Core& c, Millis at, Effects& e) { return c.BeginStop(at, true, e), std::string(); });
     has_begun = true;
   }
   if (runs() && now() < deadline_ms && !(has_begun && core(node).MayExit()))

@@ -147,7 +147,7 @@ void Fleet::Stop(int node) {
 void Fleet::ExitAfterHandOver(int node) {
   if (hosts[node].core->hand_over() == cluster::HandOverState::kUnderWay)
     return Later(node, kStopPollMs, [this, node] { ExitAfterHandOver(node); });
-  Operate(node, [&](cluster::Core& core, cluster::Effects& effects) { core.BeginStop(now(), effects); });
+  Operate(node, [&](cluster::Core& core, cluster::Effects& effects) { core.BeginStop(now(), true, effects); });
   ExitWhenAllowed(node, now() + kStopStageMs);
 }
 
