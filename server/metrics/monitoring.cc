@@ -24,12 +24,17 @@ namespace {
 
 constexpr int kBacklog = 64;
 
-// A lower bound, by the primary's last message on the bus. A standalone replica does not know it.
-int64_t BytesBehindPrimary(const Services& services) {
-  if (services.bus == nullptr || !services.replication.is_replica()) return 0;
+// By the primary's last message on the bus, so a standalone replica does not know it.
+std::string LagReason(const Services& services) {
+  if (services.bus == nullptr || !services.replication.is_replica()) return {};
   const cluster::Core& core = services.bus->core();
   const cluster::NodeView* primary = core.Find(core.me().primary.view());
-  return primary != nullptr ? primary->offset - services.replication.offset() : 0;
+  if (primary == nullptr) return {};
+  constexpr int64_t kBehindBytesMax = 64 << 20;
+  const int64_t offset = services.replication.offset();
+  if (primary->offset - offset > kBehindBytesMax)
+    return fmt::format("more than {} MB behind the primary", kBehindBytesMax >> 20);
+  return primary->settled && offset < primary->settled->offset ? "more than a second behind the primary" : "";
 }
 
 }  // namespace
@@ -44,9 +49,7 @@ std::string NotReadyReason(const Services& services) {
                        services.replication.primary_port(),
                        services.replication.cannot_follow() ? ", whose data it cannot apply. See its log" : "");
   // In a rolling restart the primary is stopped next, and its hand-over cannot wait for a long stream.
-  constexpr int64_t kBehindBytesMax = 64 << 20;
-  if (BytesBehindPrimary(services) > kBehindBytesMax)
-    return fmt::format("more than {} MB behind the primary", kBehindBytesMax >> 20);
+  if (std::string reason = LagReason(services); !reason.empty()) return reason;
   // A crash after a failover would lose what the shard has: the start would load what the files held before.
   if (services.replication.is_replica() && services.config.appendonly && !services.durability.has_yielded_aof() &&
       services.durability.SyncedStreamOffset() < 0)

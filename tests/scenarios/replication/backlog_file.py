@@ -211,12 +211,13 @@ def test_the_successor_keeps_the_stream_for_a_primary_that_has_crashed(options, 
 
 
 @pytest.mark.extended
-def test_a_replica_that_is_far_behind_is_not_ready(options):
+@pytest.mark.parametrize("megabytes, reason", [(66, "64 MB behind the primary"), (1, "a second behind the primary")])
+def test_a_replica_that_is_far_behind_is_not_ready(options, megabytes, reason):
     primary, replica = cluster_shard(options.server, 2)
     eventually(lambda: replica.info("server")["not_ready_because"] == "")
     replica.call("CLIENT", "PAUSE", 600_000, "WRITE")
-    write(primary, 66)
-    eventually(lambda: "behind the primary" in replica.info("server")["not_ready_because"])
+    write(primary, megabytes)
+    eventually(lambda: reason in replica.info("server")["not_ready_because"])
     replica.call("CLIENT", "UNPAUSE")
     converge(primary, replica)
     equal(replica.info("server")["not_ready_because"], "")
