@@ -380,6 +380,7 @@ struct Core::Impl : ClusterView {
   void SendSuspicions();
   void DeclareFailed(const NodeView& node);
   void BecomeFailed(NodeView* node);
+  void WatchLoadingPrimary(NodeView* primary, uint64_t its_process);
   void ClearFailureIfAllowed(NodeView* node);
 
   // ---- config_update.cc

@@ -233,6 +233,23 @@ void Core::Impl::FailCutOffPrimary(NodeView* node, const NodeView& replica) {
   DeclareFailed(*node);
 }
 
+// ---- a primary that cannot start ----
+
+// A supervisor restarts a primary that dies in each load, so it keeps answering. A single long load is left alone,
+// because it may be an operator's restore.
+void Core::Impl::WatchLoadingPrimary(NodeView* primary, uint64_t its_process) {
+  if (primary->copy.state != CopyState::kStarting || !ServesSlots(*primary)) return primary->first_load.reset();
+  if (its_process == 0) return;
+  if (!primary->first_load) primary->first_load = {its_process, now};
+  const bool has_died = its_process != primary->first_load->process;
+  const bool lasts = now - primary->first_load->since_ms > options.node_timeout_ms;
+  if (!has_died || !lasts || Failed(*primary) || options.replica_no_failover || !election.MayStand(*primary)) return;
+  Say(Severity::kWarning, "Marking node {} as failing: it has restarted before it had loaded its files",
+      NodeName(*primary));
+  BecomeFailed(primary);
+  DeclareFailed(*primary);
+}
+
 // ---- a node that returns ----
 
 // Before a message counts as a sign of life. The other voters may have begun to wait a little earlier.

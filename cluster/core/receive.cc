@@ -334,6 +334,7 @@ void Core::Impl::ReceiveGossipMessage(Received& r) {
   }
 
   LearnRole(r);
+  if (r.sender->id == me().primary) WatchLoadingPrimary(r.sender, r.link->process);
   // It announces that it serves again. This node's last ping has been answered, so the paths work both ways.
   if (Failed(*r.sender) && r.sender->serves && r.sender->outbound_connected && r.sender->ping_sent_ms == 0)
     ClearFailureIfAllowed(r.sender);

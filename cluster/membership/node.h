@@ -49,7 +49,12 @@ struct NodeView {
   Copy copy;
   std::optional<SettledWrites> settled;  // as last reported, so it outlasts the node's restart
   bool serves = false;                   // by its last message, this Tessera primary accepts clients
-  bool link_up = false;                  // see Header
+  struct Load {
+    uint64_t process;
+    Millis since_ms;
+  };
+  std::optional<Load> first_load;  // of this replica's primary, until that has loaded its files
+  bool link_up = false;            // see Header
   uint64_t voters_version = 0;
   bool votes_again = false;                 // see VotesAgain()
   bool claims_slots = false;                // in its last message, whether or not it owns them in this table

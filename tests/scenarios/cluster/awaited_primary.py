@@ -1,5 +1,6 @@
 """A replica that is known to lack writes waits for its primary. The simulator checks for how long."""
 
+import glob
 import time
 
 import pytest
@@ -145,3 +146,23 @@ def test_a_primary_that_gets_no_answers_pauses_writes(options):
         equal(primary.call("GET", "{b}held"), None)
         cluster.target.cont()
         equal(client.read(), b"OK")
+
+
+@pytest.mark.extended
+def test_a_primary_that_dies_in_each_load_is_replaced(options):
+    _, primary, replica = shard(options, node_timeout_ms=8000)
+    write(primary, "more", 39_900)
+    wait_until_in_sync([primary, replica])
+    primary.kill()
+    (log,) = glob.glob(primary.path("appendonlydir", "*.incr.aof"))
+    with open(log, "ab") as file:
+        file.write(b"damage\r\n*1\r\n$4\r\nPING\r\n")
+    primary.options["key-load-delay"] = 50
+
+    def supervise():
+        if not primary.running():
+            primary.launch()
+        return is_primary(replica)
+
+    eventually(supervise, 30, "the replica takes over")
+    equal(replica.call("DBSIZE"), 40_000)
