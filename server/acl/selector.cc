@@ -247,7 +247,9 @@ Verdict Selector::Judge(Request& request) const {
       if (!std::ranges::binary_search(databases_, database.number)) return {Denied::kDatabase, database.argument};
   }
   if (!AllowsCommand(request)) return {Denied::kCommand};
-  if (request.row().has(kForNodes) && !AllowsInternalCommand(request.command())) return {Denied::kCommand};
+  // A node that has not logged in is the default user, whatever that user may do.
+  if (request.row().has(kForNodes) && !request.row().has(kNoAuth) && !AllowsInternalCommand(request.command()))
+    return {Denied::kCommand};
   if (!all_keys_) {
     for (const KeyPosition& key : request.keys())
       if (!AllowsKey(request.argv()[static_cast<size_t>(key.index)], AccessOf(key)))

@@ -244,6 +244,16 @@ def test_a_shape_needs_no_join_secret_and_sends_no_password_to_a_seed(options):
     assert isinstance(Server.client(first)("CLUSTER", "SYNCJOIN", "", "nonce", ""), Error)
 
 
+def test_a_shape_forms_without_the_default_user(options):
+    users = f"{temporary_directory()}/users.acl"
+    with open(users, "w") as file:
+        file.write("user default off\nuser admin on >of-admin ~* &* +@all\nuser node on >of-node ~* +@node\n")
+    cluster = ShapedCluster(options.server, 1, 1, aclfile=users, masteruser="node", masterauth="of-node")
+    first, _ = (logging_in(cluster.add(), "admin", "of-admin") for _ in range(2))
+    cluster.wait_for("done")
+    contains(Server.client(first)("CLUSTER", "SYNCJOIN", "", "nonce", ""), b"its password")
+
+
 @pytest.mark.extended
 def test_a_valkey_cluster_is_replaced_node_by_node_and_back(options):
     valkey = program_from("TESSERA_VALKEY")
