@@ -235,16 +235,21 @@ void Core::Impl::FailCutOffPrimary(NodeView* node, const NodeView& replica) {
 
 // ---- a primary that cannot start ----
 
-// A supervisor restarts a primary that dies in each load, so it keeps answering. A single long load is left alone,
-// because it may be an operator's restore.
+// A supervisor restarts a primary that dies in each load, so it keeps answering. A long load is left alone, and so is
+// one that was interrupted once: it may be an operator's restore, or have writes that no replica has.
 void Core::Impl::WatchLoadingPrimary(NodeView* primary, uint64_t its_process) {
-  if (primary->copy.state != CopyState::kStarting || !ServesSlots(*primary)) return primary->first_load.reset();
+  constexpr int kDeathsMin = 2;
+  std::optional<NodeView::Loads>& loads = primary->loads;
+  if (primary->copy.state != CopyState::kStarting || !ServesSlots(*primary)) return loads.reset();
   if (its_process == 0) return;
-  if (!primary->first_load) primary->first_load = {its_process, now};
-  const bool has_died = its_process != primary->first_load->process;
-  const bool lasts = now - primary->first_load->since_ms > options.node_timeout_ms;
-  if (!has_died || !lasts || Failed(*primary) || options.replica_no_failover || !election.MayStand(*primary)) return;
-  Say(Severity::kWarning, "Marking node {} as failing: it has restarted before it had loaded its files",
+  if (!loads) loads = {.process = its_process, .since_ms = now};
+  if (std::exchange(loads->process, its_process) == its_process) return;
+  const bool keeps_dying = ++loads->deaths >= kDeathsMin && now - loads->since_ms > options.node_timeout_ms;
+  const bool has_kept_up =
+      copy.state() == CopyState::kCurrent && primary->settled && replication.offset >= primary->settled->offset;
+  const bool may_stand = !options.replica_no_failover && election.MayStand(*primary);
+  if (!keeps_dying || !has_kept_up || !may_stand || Failed(*primary)) return;
+  Say(Severity::kWarning, "Marking node {} as failing: it keeps restarting before it has loaded its files",
       NodeName(*primary));
   BecomeFailed(primary);
   DeclareFailed(*primary);

@@ -49,12 +49,13 @@ struct NodeView {
   Copy copy;
   std::optional<SettledWrites> settled;  // as last reported, so it outlasts the node's restart
   bool serves = false;                   // by its last message, this Tessera primary accepts clients
-  struct Load {
-    uint64_t process;
-    Millis since_ms;
+  struct Loads {
+    uint64_t process = 0;  // the latest
+    Millis since_ms = 0;
+    int deaths = 0;
   };
-  std::optional<Load> first_load;  // of this replica's primary, until that has loaded its files
-  bool link_up = false;            // see Header
+  std::optional<Loads> loads;  // of this replica's primary, until that has loaded its files
+  bool link_up = false;        // see Header
   uint64_t voters_version = 0;
   bool votes_again = false;                 // see VotesAgain()
   bool claims_slots = false;                // in its last message, whether or not it owns them in this table

@@ -166,3 +166,21 @@ def test_a_primary_that_dies_in_each_load_is_replaced(options):
 
     eventually(supervise, 30, "the replica takes over")
     equal(replica.call("DBSIZE"), 40_000)
+
+
+@pytest.mark.extended
+def test_a_load_that_was_interrupted_once_is_no_failure(options):
+    _, primary, replica = shard(options, node_timeout_ms=4000, maxmemory_policy="allkeys-lru")
+    primary_id = node_id(primary)
+    cut_replication(replica)
+    write(primary, "late", 39_900)
+    primary.call("BGREWRITEAOF")  # the files then cannot supply what the replica lacks
+    eventually(lambda: primary.info("persistence")["aof_rewrite_in_progress"] == "0", 60, "the rewrite ends")
+    primary.options["key-load-delay"] = 200
+    for _ in range(2):
+        primary.kill()
+        primary.launch()
+        restarted_ms = time.time() * 1000
+        eventually(lambda: nodes_seen_by(replica)[primary_id].pong_received_ms > restarted_ms, 60, "the replica sees the load")
+    eventually(lambda: primary.call("DBSIZE") == 40_000, 90, "the primary has loaded", ignore=NOT_READY)
+    assert is_primary(primary) and not is_primary(replica)
