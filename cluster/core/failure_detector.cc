@@ -243,10 +243,11 @@ void Core::Impl::WatchLoadingPrimary(NodeView* primary, uint64_t its_process) {
   if (primary->copy.state != CopyState::kStarting || !ServesSlots(*primary)) return loads.reset();
   if (its_process == 0) return;
   if (!loads) loads = {.process = its_process, .since_ms = now};
+  loads->files_end = std::max(loads->files_end, primary->copy.offset);
   if (std::exchange(loads->process, its_process) == its_process) return;
   const bool keeps_dying = ++loads->deaths >= kDeathsMin && now - loads->since_ms > options.node_timeout_ms;
-  const bool has_kept_up =
-      copy.state() == CopyState::kCurrent && primary->settled && replication.offset >= primary->settled->offset;
+  const bool has_kept_up = copy.state() == CopyState::kCurrent && primary->settled &&
+                           replication.offset >= std::max(primary->settled->offset, loads->files_end);
   const bool may_stand = !options.replica_no_failover && election.MayStand(*primary);
   if (!keeps_dying || !has_kept_up || !may_stand || Failed(*primary)) return;
   Say(Severity::kWarning, "Marking node {} as failing: it keeps restarting before it has loaded its files",
