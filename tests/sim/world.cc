@@ -448,6 +448,7 @@ void World::CarryOutOne(int node, cluster::Effect& effect) {
             StopSynchronising(s);
             s.dataset = cluster::Dataset::kWhole;
             s.resting = s.following = s.link_up = false;
+            s.last_io_ms = 0;
             RenewHistory(s, s.history.id);
             DropLeftovers(node);
             Deliver(node, {cluster::SlotsWithKeys{.slots = SlotsWithKeys(s), .promoted = true}});
