@@ -49,8 +49,9 @@ def all_have_keys(servers, count):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("stop", ["SIGTERM", "SHUTDOWN"])
-def test_a_clean_stop_beside_a_hung_replica_loses_nothing(options, stop):
-    _, primary, replica = shard(options, shutdown_timeout=1)
+@pytest.mark.parametrize("appendonly", ["yes", None], ids=["aof", "default persistence"])
+def test_a_clean_stop_beside_a_hung_replica_loses_nothing(options, stop, appendonly):
+    _, primary, replica = shard(options, shutdown_timeout=1, appendonly=appendonly, save=None)
     replica.stop()
     write(primary, "late", 600, 50_000)
     if stop == "SHUTDOWN":
