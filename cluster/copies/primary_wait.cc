@@ -8,7 +8,7 @@
 namespace tessera::cluster {
 namespace {
 
-// Together they are the two seconds of writes that a failover may lose without a wait.
+// Their sum is the two seconds of writes that a failover may lose without a wait.
 constexpr Millis kSettledAfterMs = 1500, kWatchEveryMs = 500;
 // When a zone fails, most primaries inform all voters at once.
 constexpr Millis kNewsMsPerVoter = 10;
@@ -23,7 +23,7 @@ Decisions PrimaryWait::OnTick(bool is_synchronous) {
   has_unsent_stop_ = false;
   const NodeView* primary = view_.nodes.PrimaryOf(view_.me());
   if (primary == nullptr || primary->id != wait_.primary || !Failed(*primary)) {
-    // The primary may fail again before this replica has heard from it.
+    // The primary may fail again before this replica has reconnected to it.
     earlier_waits_ms_ = primary != nullptr && view_.replication.primary_last_io_ms <= first_wait_ms_ ? WaitedMs() : 0;
     wait_ = {};
   }

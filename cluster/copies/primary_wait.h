@@ -2,7 +2,7 @@
 //
 //   1. Each message of a primary has the offset of its settled writes. Those are the writes that are older than a
 //      healthy replica's lag, or all writes once it stops. While a replica lacks them, the primary keeps the voters
-//      informed. Its writes wait if that replica could be elected, and no majority confirms the news.
+//      informed. Its writes wait if that replica could be elected, and no majority confirms the offset.
 //   2. A voter denies a candidate with a smaller offset until the wait is over, and sends it the remaining time.
 //   3. The candidate stops asking for that long. The wait does not make its data older.
 //
@@ -41,9 +41,9 @@ class PrimaryWait {
   // ---- on a replica
   void OnNews(const Extensions::FailedPrimary& news);
   bool is_waiting() const { return view_.now < wait_.until_ms && view_.replication.offset < wait_.offset; }
-  // Since this replica last received data.
+  // The time spent waiting since this replica last received data.
   Millis WaitedMs() const;
-  // The latest that this node or a voter has received.
+  // The highest settled offset that this node or a voter has received.
   std::optional<ReplicationOffset> SettledOffsetOf(const NodeView& primary) const;
 
  private:

@@ -53,7 +53,7 @@ struct NodeView {
     uint64_t process = 0;  // the latest
     Millis since_ms = 0;
     int deaths = 0;
-    ReplicationOffset files_end = 0;  // if the files say
+    ReplicationOffset files_end = 0;  // 0 if the files record no offset
   };
   std::optional<Loads> loads;  // of this replica's primary, until that has loaded its files
   bool link_up = false;        // see Header

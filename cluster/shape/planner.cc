@@ -222,7 +222,7 @@ Plan RelayPlan(const Observation& observation, const Declaration& declaration, c
   Plan plan = {State::kWorking, fmt::format("waiting for the coordinator {}", coordinator.label)};
   if (is_current) plan = {verdict.state, verdict.detail};
   if (!problem.empty()) plan = AwaitReport(coordinator, problem);
-  // A coordinator that waits knows the cause better. But if it is new, it has never heard of the lost voters.
+  // A waiting coordinator has the better reason, unless it joined after voters were lost and so does not list them.
   const bool coordinator_waits = is_current && problem.empty() && verdict.state == State::kWaiting;
   plan = (coordinator_waits ? FindLostVoter(observation) : FindOutage(observation)).value_or(plan);
   if (CountOwnedSlots(observation) == 0) plan.state = State::kForming;

@@ -247,7 +247,7 @@ Verdict Selector::Judge(Request& request) const {
       if (!std::ranges::binary_search(databases_, database.number)) return {Denied::kDatabase, database.argument};
   }
   if (!AllowsCommand(request)) return {Denied::kCommand};
-  // A node that has not logged in is the default user, whatever that user may do.
+  // CLUSTER SYNCJOIN checks its own proof. It runs as the default user, which may have no permissions.
   if (request.row().has(kForNodes) && !request.row().has(kNoAuth) && !AllowsInternalCommand(request.command()))
     return {Denied::kCommand};
   if (!all_keys_) {

@@ -90,7 +90,7 @@ class History {
   bool MajorityKnows(int node, int tracked) const;
   // Whom it would take a slot from does not know it, nor does any other node that runs.
   bool IsForgotten(int node, int successor) const;
-  // No other node that runs has heard of it, and it began by an operator's order or has taken no write.
+  // No other running node knows this claim, and it came from an operator's command or has accepted no write.
   bool IsUntold(const Reign& reign) const;
   bool Holds(int node, const Write& write) const;
   bool AllReplicasIn(int node, const std::set<int>& by) const;
